@@ -49,7 +49,10 @@ export const FORMAT_READ_LIMIT = 9
 export const FORMAT_TOUCH_REVISIONS = 9
 /** Adds the command that ingests a sorted block. */
 export const FORMAT_INGEST = 10
-/** The newest format that this release reads. State machines and storage must support every format up to it. */
+/**
+ * The newest format that this release reads. State machines and storage must support every format up to it. The next one
+ * is 12, because 11 marks a data directory with compressed tables.
+ */
 export const FORMAT_READ = Math.max(
   FORMAT_TTL,
   FORMAT_WATCH,

@@ -67,7 +67,7 @@ export { pack, unpack } from './msgpack.ts'
 export { encodePlacementCommand, readSettings } from './placement/command.ts'
 export { clearFindings, inconsistentShards, recordFinding, type SettingChanges } from './placement/findings.ts'
 export { FORMATS_SETTING, formatInUse, raiseFormat } from './placement/formats.ts'
-export { assignIdentity, clusterIdentityIn, IDENTITY_SETTING } from './placement/identity.ts'
+export { assignIdentity, COMPRESSION_SETTING, clusterIdentityIn, IDENTITY_SETTING } from './placement/identity.ts'
 export { shardsOf, startedStepCount } from './placement/operator-table.ts'
 export type {
   OperatorEnd,

@@ -19,6 +19,8 @@ export interface PlacementOptions {
   readonly acceptsSetting?: (name: string, value: JsonValue) => boolean
   /** Chooses the identity of a cluster that has none. If omitted, this store proposes none. */
   readonly chooseIdentity?: (map: ShardMap) => string
+  /** The cluster settings that are recorded with the identity of a new cluster. */
+  readonly foundingSettings?: readonly (readonly [name: string, value: string])[]
   /** The enabled schedulers. Defaults to all. */
   readonly schedulers?: readonly SchedulerName[]
 }

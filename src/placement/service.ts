@@ -291,10 +291,10 @@ export class PlacementService implements PlacementHandler {
 
   /** In a new cluster, this command precedes the shard map, so no data exists without an identity. */
   #assignIdentity({ map, config }: PlacementMachine): void {
-    const { chooseIdentity } = this.#options
+    const { chooseIdentity, foundingSettings } = this.#options
     if (chooseIdentity === undefined || this.#isAssigningIdentity || clusterIdentityIn(config) !== '') return
     this.#isAssigningIdentity = true
-    this.#propose(assignIdentity(config, chooseIdentity(map)), () => {
+    this.#propose(assignIdentity({ map, config }, chooseIdentity(map), foundingSettings), () => {
       this.#isAssigningIdentity = false
     })
   }

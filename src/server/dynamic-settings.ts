@@ -4,7 +4,7 @@
  */
 import { type EventSink, FINDING_SETTING_PREFIX, POLICY_SETTING } from '../base/index.ts'
 import { isTokenSetting, type SettingsPlan, type SettingsPort } from '../gateway/index.ts'
-import { FORMATS_SETTING, IDENTITY_SETTING, type JsonValue } from '../machine/index.ts'
+import { COMPRESSION_SETTING, FORMATS_SETTING, IDENTITY_SETTING, type JsonValue } from '../machine/index.ts'
 import { isKeptRangeSetting, keptRangesIn } from '../protocol/index.ts'
 import type { SettingsCache } from '../store/index.ts'
 import {
@@ -50,6 +50,7 @@ export class DynamicSettings implements SettingsPort {
             (name) =>
               name !== POLICY_SETTING &&
               name !== IDENTITY_SETTING &&
+              name !== COMPRESSION_SETTING &&
               !isTokenSetting(name) &&
               !isKeptRangeSetting(name) &&
               !name.startsWith(FINDING_SETTING_PREFIX),

@@ -19,6 +19,7 @@ export function nodeSettings(
     labels: store.labels,
     dir: store.dir,
     engine: storage.engine,
+    compression: storage.compression,
     logDir: storage.logDir,
     logBytes: storage.logBytes,
     segmentBytes: storage.segmentBytes,

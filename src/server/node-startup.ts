@@ -7,6 +7,7 @@ import { IdentityError } from '../protocol/index.ts'
 import type { DataStore } from '../storage/index.ts'
 import { decodeStateRecord, type Store } from '../store/index.ts'
 import type { LateTransport, Transport, TransportOptions } from '../transport/index.ts'
+import { followClusterCompression, foundingSettings } from './cluster-compression.ts'
 import { decideBootstrap } from './identity/bootstrap.ts'
 import { untilConnected } from './identity/claim.ts'
 import { IdentityGuard } from './identity/identity-guard.ts'
@@ -43,6 +44,7 @@ export async function startStore(resources: Resources, store: Store, identity: I
     transport,
     reportedBootstrap: options.join ? (options.explicitBootstrap ?? {}) : bootstrap,
     chooseIdentity: (map) => identity.membership.identityToPropose(map),
+    foundingSettings: foundingSettings(options.compression),
     ...(defaults === undefined ? {} : { defaults }),
     ...(acceptsSetting === undefined ? {} : { acceptsSetting }),
   })
@@ -53,6 +55,7 @@ export async function startStore(resources: Resources, store: Store, identity: I
     await store.start(placement, found, identity.guard?.setBack)
     if (found && options.startsWithNewestFormat) store.formats.requestNewest()
   }
+  followClusterCompression(resources, store.settings)
   closers.add(() => store.stop())
   if (shared === undefined || late === undefined || probeOpening === undefined) await start()
   else await startUnderSharedId({ ...resources, shared, late, probeOpening }, store, identity, start)

@@ -3,9 +3,11 @@
 import { existsSync, statSync } from 'node:fs'
 import path from 'node:path'
 import type { Clock, Logger, Random } from '../base/index.ts'
+import { invalidArgument } from '../client/index.ts'
 import {
   acquireDataDirectory,
   acquireLogDirectory,
+  type Compression,
   type DataEngine,
   DISK_LIMITS_DEFAULT,
   type DiskLimits,
@@ -32,6 +34,7 @@ import {
   reserveBytes,
   type SmallRecord,
   segmentBytesFor,
+  TableCompression,
   tableBytesFor,
   withLogGeneration,
 } from '../storage/index.ts'
@@ -47,6 +50,8 @@ export interface StorageOptions {
   readonly dir: string | undefined
   /** If undefined, the directory's own engine, or LevelDB for a new directory. */
   readonly engine: 'classic-level' | 'rocksdb' | 'memory' | undefined
+  /** If undefined, the default of the directory or its cluster. See `TableCompression`. */
+  readonly compression?: Compression | undefined
   /** Where to keep the Raft log instead of the data directory. */
   readonly logDir?: string | undefined
   /** The defaults of both sizes depend on the disk. */
@@ -105,15 +110,25 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
   requireFsync()
   const dir = path.resolve(options.dir)
   const engine = engineOfDirectory(dir, options.engine)
+  if (engine === 'rocksdb' && options.compression === 'snappy')
+    throw invalidArgument(
+      `compression must not be snappy, because ${dir} uses the engine rocksdb, whose binding cannot compress`,
+    )
   const directory = await acquireDataDirectory(dir, { storeId: id, clusterId }, uniqueName)
   const hasData = Object.values(ENGINE_DIRECTORIES).some((name) => existsSync(path.join(dir, name)))
   const logLock = await acquireLogDirectory(directory, options.logDir, hasData).catch(async (error: unknown) => {
     await directory.release()
     throw error
   })
+  const unlock = (): Promise<void> => runAll([() => logLock?.release(), () => directory.release()])
+  const compression = await TableCompression.open(directory, options.compression).catch(async (error: unknown) => {
+    await unlock()
+    throw error
+  })
   const [dataDisk, logDisk = dataDisk] = await spaceOfDisks(dir)
   const { logBytes = logBytesFor(logDisk?.capacityBytes), segmentBytes = segmentBytesFor(logBytes) } = options
   const tables = engine === 'classic-level' && {
+    compression,
     tableBytes: tableBytesFor(dataDisk?.capacityBytes),
     flushBytes: flushBytesFor(dataDisk?.capacityBytes),
   }
@@ -148,7 +163,7 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
     join: () => directory.join(),
     release: async () => {
       await Promise.allSettled([probes.log.close(), probes.engine.close()])
-      await runAll([() => logLock?.release(), () => directory.release()])
+      await unlock()
     },
   }
 }

@@ -43,6 +43,7 @@ export { acquireLogDirectory } from './directory/log-directory.ts'
 export { withLogGeneration } from './directory/log-generation.ts'
 export { type ProcessIdentity, parseProcessIdentity, processState, thisProcess } from './directory/process-identity.ts'
 export { FileRecord, type SmallRecord } from './directory/small-record.ts'
+export { type Compression, TableCompression } from './directory/table-compression.ts'
 export { ENGINE_DIRECTORIES } from './engines/engine-files.ts'
 export { MemoryDisk, type MemoryDiskOptions } from './engines/memory/index.ts'
 // The shared log.

@@ -7,6 +7,7 @@ import path from 'node:path'
 import { type Clock, type Logger, present } from '../base/index.ts'
 import { DAMAGED_BEFORE, type DataStore, DataStoreError } from './data-store.ts'
 import { tableBytesFor } from './directory/file-sizes.ts'
+import type { TableCompression } from './directory/table-compression.ts'
 import type { Overlap } from './engines/compaction-budget.ts'
 import { ENGINE_DIRECTORIES, EngineFiles } from './engines/engine-files.ts'
 import {
@@ -14,6 +15,7 @@ import {
   LevelKvStore,
   type LevelOptions,
   markChecked,
+  Reopener,
   repairVersions,
   TableScrubber,
   tableOverlap,
@@ -44,7 +46,8 @@ export type DataEngine =
   | {
       readonly kind: 'classic-level'
       readonly directory: string
-      readonly cacheBytes?: number
+      /** Defaults to uncompressed tables. */
+      readonly compression?: TableCompression
       readonly writeBufferBytes?: number
       readonly tableBytes?: number
       /** Lowers `overlayBytes`. See `flushBytesFor`. */
@@ -77,7 +80,6 @@ export interface DataStoreOptions {
 }
 
 const STARTUP_CHECK_BYTES_DEFAULT = 64 * 1024 * 1024
-const CACHE_BYTES_DEFAULT = 64 * 1024 * 1024
 /** A dozen tables of 64 MiB. This also covers merging level 0 with the base level. */
 const ROCKS_OVERLAP_BYTES = 768 * 1024 * 1024
 
@@ -177,42 +179,8 @@ async function recoverEngine(location: EngineLocation, neverHadLog: boolean, pau
 function locationOf(options: DataStoreOptions): EngineLocation {
   const { engine, clock, startupCheckBytes = STARTUP_CHECK_BYTES_DEFAULT } = options
   switch (engine.kind) {
-    case 'classic-level': {
-      const { tableBytes = tableBytesFor() } = engine
-      const database: LevelOptions = {
-        directory: path.resolve(engine.directory, ENGINE_DIRECTORIES[engine.kind]),
-        cacheBytes: engine.cacheBytes ?? CACHE_BYTES_DEFAULT,
-        writeBufferBytes: engine.writeBufferBytes ?? 2 * tableBytes,
-        tableBytes,
-      }
-      const files = new EngineFiles(engine.directory, database.directory, options.ownership)
-      const { corruption } = files
-      const scrubber = new TableScrubber({ directory: database.directory, corruption, clock, startupCheckBytes })
-      let opened: LevelKvStore | undefined
-      let repairedKeys = 0
-      const level = (): LevelKvStore => present(opened, 'the engine that was opened')
-      const runnerOn = ({ allowsUnchecksummed }: ChecksummedKvStore): SnapshotRunner =>
-        new WorkerRunner(level(), { level: database, allowsUnchecksummed }, files.snapshots)
-      return {
-        corruption,
-        scrubber,
-        staging: new FileStaging(files.snapshots),
-        measureOverlap: async () => tableOverlap(await scrubber.listTables(), tableBytes),
-        isEmpty: async () => !(await hasEngine(database.directory)),
-        open: () =>
-          files.open(async () => {
-            repairedKeys += await repairVersions(database.directory, options.logger)
-            opened = await LevelKvStore.open(database, scrubber.verifier)
-            await markChecked(database.directory)
-            return opened
-          }),
-        level,
-        repairedKeys: () => repairedKeys,
-        planQuarantine: () => files.planQuarantine(),
-        discardInterruptedCreation: () => files.discardInterruptedCreation(),
-        runnerOn,
-      }
-    }
+    case 'classic-level':
+      return levelLocation(engine, options)
     case 'rocksdb': {
       const directory = path.resolve(engine.directory, ENGINE_DIRECTORIES[engine.kind])
       const files = new EngineFiles(engine.directory, directory, options.ownership)
@@ -254,6 +222,53 @@ function locationOf(options: DataStoreOptions): EngineLocation {
         runnerOn: (kv) => new InlineRunner(kv, staging, clock),
       }
     }
+  }
+}
+
+function levelLocation(
+  engine: Extract<DataEngine, { kind: 'classic-level' }>,
+  options: DataStoreOptions,
+): EngineLocation {
+  const { clock, startupCheckBytes = STARTUP_CHECK_BYTES_DEFAULT } = options
+  const { tableBytes = tableBytesFor() } = engine
+  const database: LevelOptions = {
+    directory: path.resolve(engine.directory, ENGINE_DIRECTORIES[engine.kind]),
+    // A cached copy of a block would outlive its excision, and could hide keys from the deletion of their replica.
+    cacheBytes: 0,
+    compression: engine.compression?.current ?? 'none',
+    writeBufferBytes: engine.writeBufferBytes ?? 2 * tableBytes,
+    tableBytes,
+  }
+  const files = new EngineFiles(engine.directory, database.directory, options.ownership)
+  const { corruption } = files
+  const scrubber = new TableScrubber({ directory: database.directory, corruption, clock, startupCheckBytes })
+  let opened: LevelKvStore | undefined
+  let repairedKeys = 0
+  const level = (): LevelKvStore => present(opened, 'the engine that was opened')
+  const runnerOn = ({ allowsUnchecksummed }: ChecksummedKvStore): SnapshotRunner =>
+    new WorkerRunner(level(), { level: database, allowsUnchecksummed }, files.snapshots)
+  return {
+    corruption,
+    scrubber,
+    staging: new FileStaging(files.snapshots),
+    measureOverlap: async () => tableOverlap(await scrubber.listTables(), tableBytes),
+    isEmpty: async () => !(await hasEngine(database.directory)),
+    open: () =>
+      files.open(async () => {
+        repairedKeys += await repairVersions(database.directory, options.logger)
+        opened = await LevelKvStore.open(database, scrubber.verifier)
+        await markChecked(database.directory)
+        const { directory } = database
+        const reopener = new Reopener({ directory, engine: opened, scrubber, ownership: options.ownership })
+        opened.recoverWith((suspects) => reopener.recover(suspects))
+        if (engine.compression !== undefined) engine.compression.onEnabled = () => reopener.enableCompression()
+        return opened
+      }),
+    level,
+    repairedKeys: () => repairedKeys,
+    planQuarantine: () => files.planQuarantine(),
+    discardInterruptedCreation: () => files.discardInterruptedCreation(),
+    runnerOn,
   }
 }
 

@@ -115,6 +115,7 @@ export const PACKAGE_OWNERS: Readonly<Record<string, readonly string[]>> = {
   '@msgpack/msgpack': ['machine', 'transport', 'gateway', 'client'], // documents, frames and HTTP bodies
   'classic-level': ['storage', 'tools', 'bench'], // tools: the migration ledger; bench: the embedded comparison
   'abstract-level': ['storage', 'level'], // storage: the LevelDB engine; level: the adapter
+  snappyjs: ['storage'], // loaded at the first compressed block
   piscina: ['storage'],
   'eventsource-parser': ['client'],
   '@hono/node-server': ['gateway'],

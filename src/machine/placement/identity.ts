@@ -1,7 +1,10 @@
 /** The cluster identity is stored as a cluster setting, because every release preserves and distributes unknown ones. */
+import { isBootstrapped, type ShardMap } from '../../../shard-map/index.ts'
 import type { ClusterConfig, PlacementCommand } from './types.ts'
 
 export const IDENTITY_SETTING = 'cluster.identity'
+/** The default of `storage.compression`. It is recorded with the identity of a new cluster, and never changes. */
+export const COMPRESSION_SETTING = 'cluster.compression'
 
 /** Empty if none has been committed. */
 export function clusterIdentityIn({ settings }: ClusterConfig): string {
@@ -9,7 +12,15 @@ export function clusterIdentityIn({ settings }: ClusterConfig): string {
   return typeof identity === 'string' ? identity : ''
 }
 
-/** The command is conditional on the settings version, so it cannot replace the identity of an earlier leader. */
-export function assignIdentity({ version }: ClusterConfig, identity: string): PlacementCommand {
-  return { kind: 'configure', settings: [[IDENTITY_SETTING, identity]], expectedVersion: version }
+/**
+ * The command is conditional on the settings version, so it cannot replace the identity of an earlier leader. A cluster
+ * that has a shard map already was bootstrapped by an earlier release, and does not get the `foundingSettings`.
+ */
+export function assignIdentity(
+  { map, config: { version } }: { readonly map: ShardMap; readonly config: ClusterConfig },
+  identity: string,
+  foundingSettings: readonly (readonly [string, string])[] = [],
+): PlacementCommand {
+  const others = isBootstrapped(map) ? [] : foundingSettings
+  return { kind: 'configure', settings: [[IDENTITY_SETTING, identity], ...others], expectedVersion: version }
 }

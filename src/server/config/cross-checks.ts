@@ -18,6 +18,7 @@ export function conflicts(config: Config): Finding[] {
   return [
     ...clusterContradictions(config),
     ...transportContradictions(config),
+    ...storageContradictions(config),
     ...sizeContradictions(config),
     ...gatewayContradictions(config),
   ]
@@ -85,6 +86,12 @@ function transportContradictions({ transport }: Config): Finding[] {
 
 function brokerAddresses({ servers }: Config['transport']): BrokerAddress[] {
   return servers.map(parseBrokerAddress).filter((address) => typeof address !== 'string')
+}
+
+function storageContradictions({ storage }: Config): Finding[] {
+  if (storage.engine !== 'rocksdb' || storage.compression !== 'snappy') return []
+  const message = 'must not be snappy with the engine rocksdb, whose binding cannot compress; leave it unset'
+  return [{ name: 'storage.compression', message }]
 }
 
 function sizeContradictions({ placement }: Config): Finding[] {

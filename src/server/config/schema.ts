@@ -183,6 +183,10 @@ const storage = z.strictObject({
     'storage engine: `classic-level` (LevelDB), `rocksdb` (requires the npm package `rocksdb-native`) or `memory`. If unset, an existing directory keeps its engine. **Warning:** `memory` loses all data when the store stops',
     { default: 'classic-level' },
   ),
+  compression: setting(
+    optional(choice('snappy', 'none')),
+    'compression of new LevelDB tables: `snappy` or `none`. If unset, a store compresses if its cluster was bootstrapped with `snappy`, or if its directory has been compressed before. Releases up to 0.5.0 refuse such a directory. RocksDB cannot compress. See [deployment.md](../operations/deployment.md#compression)',
+  ),
   logDir: setting(
     optionalPath('a directory'),
     'an existing directory for the Raft log, normally on its own disk. See [deployment.md](../operations/deployment.md#a-separate-log-disk)',

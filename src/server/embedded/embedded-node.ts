@@ -30,7 +30,7 @@ export function inProcessSettings(
   id: string,
   dir: string | undefined,
   bootstrap: NodeOptions['bootstrap'],
-  { engine, splits, logger = silentLogger }: InProcessOptions,
+  { engine, compression, splits, logger = silentLogger }: InProcessOptions,
   cluster?: { readonly beforeConnect: () => Promise<void> },
 ): NodeSettings {
   return {
@@ -39,6 +39,7 @@ export function inProcessSettings(
     labels: {},
     dir,
     engine,
+    compression,
     ...DEFAULTS.storage,
     bootstrap,
     ...(splits === false ? { placement: WITHOUT_SPLITS } : {}),

@@ -16,6 +16,11 @@ export interface InProcessOptions {
   readonly splits?: boolean
   /** Defaults to the engine of an existing directory, and otherwise to `classic-level`. */
   readonly engine?: 'classic-level' | 'rocksdb' | 'memory'
+  /**
+   * The compression of new tables on `classic-level`. If unset, a directory compresses if it has done so before. Releases
+   * up to 0.5.0 refuse such a directory. `rocksdb` rejects `snappy`.
+   */
+  readonly compression?: 'snappy' | 'none'
   readonly logger?: Logger
   /** A bus from `createEvents`. The caller must close it after the store. */
   readonly events?: EventBus
@@ -29,6 +34,7 @@ export const STORE_OPTIONS = {
   shards: 'number',
   splits: 'boolean',
   engine: ['classic-level', 'rocksdb', 'memory'],
+  compression: ['snappy', 'none'],
   logger: 'object',
   events: 'object',
   tracing: 'object',
@@ -46,8 +52,8 @@ export function within(name: string, value: number, max: number): number {
 
 /** See `copyOptions`. It also reads inherited options. The logger, the bus and the machines keep their identity. */
 export function copyStoreOptions(options: InProcessOptions): InProcessOptions {
-  const { splits, engine, logger, events, machines, tracing } = options
+  const { splits, engine, compression, logger, events, machines, tracing } = options
   const copied = { machines: Array.isArray(machines) ? [...machines] : machines, tracing: copyOptions(tracing) }
-  const entries = Object.entries({ splits, engine, logger, events, ...copied })
+  const entries = Object.entries({ splits, engine, compression, logger, events, ...copied })
   return Object.fromEntries(entries.filter(([, value]) => value !== undefined))
 }

@@ -32,6 +32,7 @@ export interface StoreSettings {
   }>
   readonly storage?: Section<{
     engine: 'classic-level' | 'rocksdb' | 'memory'
+    compression: 'snappy' | 'none'
     logDir: string
     logBytes: Size
     segmentBytes: Size

@@ -3,22 +3,27 @@ import os from 'node:os'
 import path from 'node:path'
 import { FORMAT_FIRST, FORMAT_READ } from '../../base/index.ts'
 import { DataStoreError } from '../data-store.ts'
+import { Lanes } from '../engines/lanes.ts'
 import { makeDirectory, replaceFile, replaceFileAsync, syncDirectory } from '../files/index.ts'
 import { LogStoreError } from '../log-store.ts'
 import { DirectoryLock, parseObject } from './directory-lock.ts'
 import type { FormatMark } from './format-mark.ts'
 import type { LockFile } from './lock-file.ts'
+import type { CompressionMark } from './table-compression.ts'
 
 /**
  * The identity and exclusive lock of a data directory. Acquire it before opening the log and the data store, and
  * release it after closing both.
  *
- *   flotilla.json       { format, storeId, incarnation, cluster? }
+ *   flotilla.json       { format, storeId, incarnation, cluster?, clusterFormat? }
  *
  * `format` is the newest format that the directory may contain (see `FormatMark`). `cluster` is written when the store
  * first joins a cluster, and must match at every later start.
+ *
+ * A directory that may hold compressed tables has the `format` 11, which earlier releases refuse before they open the
+ * engine. The value that `format` would otherwise have is then in `clusterFormat`.
  */
-export interface DataDirectory extends FormatMark {
+export interface DataDirectory extends FormatMark, CompressionMark {
   readonly path: string
   readonly storeId: string
   /** Chosen when the directory is created. Distinguishes stores that have had the same id. */
@@ -42,8 +47,11 @@ interface Identity {
   readonly storeId: string
   readonly incarnation: string
   readonly cluster?: string
+  readonly isCompressed?: boolean
 }
 
+/** The next cluster format must skip this number. */
+export const FORMAT_COMPRESSED_DIRECTORY = 11
 const IDENTITY_FILE = 'flotilla.json'
 /** The errors of syncing a directory that is unreadable or on a read-only file system. */
 const UNSYNCABLE_CODES = new Set(['EACCES', 'EPERM', 'EROFS', 'EINVAL'])
@@ -84,6 +92,7 @@ class HeldDirectory implements DataDirectory {
   readonly incarnation: string
   readonly created: boolean
   readonly #lock: DirectoryLock
+  readonly #writes = new Lanes(1)
   #identity: Identity
   readonly #clusterId: string | undefined
   #released: Promise<void> | undefined
@@ -119,14 +128,27 @@ class HeldDirectory implements DataDirectory {
   }
 
   async raiseFormat(format: number): Promise<void> {
-    if (format <= this.#identity.format) return
-    const raised = { ...this.#identity, format }
-    try {
-      await replaceFileAsync(this.path, IDENTITY_FILE, identityText(raised))
-    } catch (error) {
-      throw asDirectoryError(this.path, error)
-    }
-    this.#identity = raised
+    if (format > this.#identity.format) await this.#update({ format })
+  }
+
+  get isCompressed(): boolean {
+    return this.#identity.isCompressed === true
+  }
+
+  async markCompressed(): Promise<void> {
+    if (!this.isCompressed) await this.#update({ isCompressed: true })
+  }
+
+  #update(change: Partial<Identity>): Promise<void> {
+    return this.#writes.run(async () => {
+      const changed = { ...this.#identity, ...change }
+      try {
+        await replaceFileAsync(this.path, IDENTITY_FILE, identityText(changed))
+      } catch (error) {
+        throw asDirectoryError(this.path, error)
+      }
+      this.#identity = changed
+    })
   }
 
   release(): Promise<void> {
@@ -161,11 +183,13 @@ function readIdentity(root: string): Identity | undefined {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
     throw error
   }
-  const { format, storeId, incarnation, cluster } = parseObject(text) ?? {}
+  const { format: stored, clusterFormat, storeId, incarnation, cluster } = parseObject(text) ?? {}
+  const isCompressed = stored === FORMAT_COMPRESSED_DIRECTORY
+  const format = isCompressed ? clusterFormat : stored
   if (typeof format === 'number' && format > FORMAT_READ) {
     throw new LogStoreError(
       'UNSUPPORTED_VERSION',
-      `${root} has data format ${format}, this program reads formats up to ${FORMAT_READ}: start it with the release that wrote it or a newer one`,
+      `${root} has data format ${format}, this program reads formats up to ${FORMAT_COMPRESSED_DIRECTORY}: start it with the release that wrote it or a newer one`,
     )
   }
   const isWhole = isFormat(format) && typeof storeId === 'string' && typeof incarnation === 'string'
@@ -175,7 +199,7 @@ function readIdentity(root: string): Identity | undefined {
       `${root}/${IDENTITY_FILE} is not readable: put this file back as it was, or start with an empty directory under a new store.id`,
     )
   }
-  return { format, storeId, incarnation, ...(cluster === undefined ? {} : { cluster }) }
+  return { format, storeId, incarnation, isCompressed, ...(cluster === undefined ? {} : { cluster }) }
 }
 
 function checkIdentity(root: string, { storeId, clusterId }: DirectoryOwner, identity: Identity | undefined): void {
@@ -209,8 +233,9 @@ function ensureIdentity(
   return { identity, created: true }
 }
 
-function identityText(identity: Identity): string {
-  return `${JSON.stringify(identity, undefined, 2)}\n`
+function identityText({ isCompressed, ...identity }: Identity): string {
+  const mark = isCompressed === true && { format: FORMAT_COMPRESSED_DIRECTORY, clusterFormat: identity.format }
+  return `${JSON.stringify({ ...identity, ...mark }, undefined, 2)}\n`
 }
 
 function isFormat(value: unknown): value is number {

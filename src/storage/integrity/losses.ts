@@ -52,8 +52,7 @@ export class Losses implements ScrubberHooks {
     if (repairedKeys > 0) listener.repaired?.(repairedKeys, 'startup')
     for (const loss of corruption.losses) {
       listener.found(loss.reason)
-      const work = this.settle(loss)
-        .then(() => corruption.remove(loss))
+      const work = this.#settleRecorded(loss)
         .catch((error: unknown) => {
           // The store is closing or its disk has failed. The loss stays recorded.
           if (!(error instanceof DataStoreError)) throw error
@@ -87,6 +86,16 @@ export class Losses implements ScrubberHooks {
       if (this.#isClosing) throw new DataStoreError('CLOSED', 'the data store is closing')
     }
     await this.#options.flush()
+  }
+
+  record(loss: Loss): Promise<void> {
+    this.#options.corruption.add([loss])
+    return this.#settleRecorded(loss)
+  }
+
+  async #settleRecorded(loss: Loss): Promise<void> {
+    await this.settle(loss)
+    this.#options.corruption.remove(loss)
   }
 
   async settleRecord(key: EngineKey, reason: string): Promise<void> {

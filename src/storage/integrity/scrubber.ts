@@ -21,6 +21,8 @@ export interface ScrubberHooks {
   finished(): void
   /** Resolves when all affected replicas are durably quarantined. */
   settle(loss: Loss): Promise<void>
+  /** Like `settle`, but the loss is durable on return, although the engine may be unable to flush. */
+  record(loss: Loss): Promise<void>
   /** Like `settle`, for one record that fails its checksum. */
   settleRecord(key: EngineKey, reason: string): Promise<void>
   /** Repairs and reports keys whose versions a compaction has split across two tables. */

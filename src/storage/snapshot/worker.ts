@@ -10,10 +10,12 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { LIMITS } from '../../base/index.ts'
 import { type EncodedChunk, encodeRecords } from '../../chunks/index.ts'
+import { DataStoreError, type KeyRange } from '../data-store.ts'
 import { LevelKvStore } from '../engines/level/index.ts'
 import { BatchSequence } from '../integrity/batch-sequence.ts'
 import { ChecksummedKvStore } from '../integrity/checksummed-kv-store.ts'
 import type { KvStore } from '../kv-store.ts'
+import { replicatedRangesOf } from '../layout.ts'
 import { deletionPause, InstallRate, installationPause, type Sleeper } from './install-rate.ts'
 import { destroyRange, installRange } from './range-changer.ts'
 import { RangeExporter } from './range-exporter.ts'
@@ -76,33 +78,50 @@ async function sendChunks(task: ExportTask, kv: KvStore): Promise<boolean> {
 
 export async function installSnapshot(task: InstallTask): Promise<TaskOutcome> {
   const staging = new FileStaging(task.stagingDirectory)
-  return await attempt('install a snapshot', task.database, async (kv) => {
+  return await attempt('install a snapshot', task.database, async (kv, engine) => {
     const sequence = new BatchSequence(task.group, task.links)
     const rate = new InstallRate(task.rate)
     const pause = installationPause(SLEEPER, rate)
-    await installRange(kv, staging, task.group, sequence, task.marker, pause, () => rate.isIdle)
+    await pastCorruption(engine, task.marker.range, () =>
+      installRange(kv, staging, task.group, sequence, task.marker, pause, () => rate.isIdle),
+    )
     return sequence.numbers
   })
 }
 
 export async function destroyGroup(task: DestroyTask): Promise<TaskOutcome> {
-  return await attempt('delete the data of a group', task.database, async (kv) => {
+  return await attempt('delete the data of a group', task.database, async (kv, engine) => {
     const sequence = new BatchSequence(task.group, task.links)
-    await destroyRange(kv, task.group, sequence, task.destruction, deletionPause(SLEEPER))
+    await pastCorruption(engine, task.destruction.range, () =>
+      destroyRange(kv, task.group, sequence, task.destruction, deletionPause(SLEEPER)),
+    )
     return sequence.numbers
   })
+}
+
+/** Repeats a change of a range after excising a block that its deletion could not decode. */
+async function pastCorruption(engine: LevelKvStore, range: KeyRange, change: () => Promise<void>): Promise<void> {
+  for (;;) {
+    try {
+      return await change()
+    } catch (error) {
+      const isUnreadable = error instanceof DataStoreError && error.code === 'DAMAGED'
+      if (!isUnreadable || !(await engine.recover(replicatedRangesOf(range)))) throw error
+    }
+  }
 }
 
 /** `run` returns the group's new batch sequence numbers. */
 async function attempt(
   action: string,
   { level, allowsUnchecksummed }: WorkerDatabase,
-  run: (kv: ChecksummedKvStore) => Promise<readonly number[]>,
+  run: (kv: ChecksummedKvStore, engine: LevelKvStore) => Promise<readonly number[]>,
 ): Promise<TaskOutcome> {
   try {
-    const kv = new ChecksummedKvStore(await LevelKvStore.open(level), allowsUnchecksummed)
+    const engine = await LevelKvStore.open(level)
+    const kv = new ChecksummedKvStore(engine, allowsUnchecksummed)
     try {
-      return { ok: true, links: await run(kv) }
+      return { ok: true, links: await run(kv, engine) }
     } finally {
       await kv.close()
     }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { createInterface } from 'node:readline'
 import type { TestContext } from 'node:test'
@@ -17,6 +18,10 @@ export const NO_CONTAINERS =
 
 export function newDirectory(): string {
   return path.join(temporaryDirectory(), 'data')
+}
+
+export function isMarkedCompressed(dir: string): boolean {
+  return JSON.parse(readFileSync(path.join(dir, 'flotilla.json'), 'utf8')).format === 11
 }
 
 /** Opens the store, increments its counter and closes it. */

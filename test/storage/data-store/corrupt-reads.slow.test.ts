@@ -7,10 +7,12 @@ import { type DataEngine, type DataStore, type KeyRange, openDataStore } from '.
 import { DATA_RANGE } from '../../../src/storage/layout.ts'
 import { poll } from '../../../tools/dev/cluster/poll.ts'
 import { testClock } from './clock.ts'
+import { blockWith, compressionOf } from './compression.ts'
 import { bytes, engines, openKv, temporaryDirectory, text, withCode } from './support.ts'
 
-/** The suffix survives prefix compression, so a key can be found in a table. */
-const keyOf = (i: number): string => `\xe9${String(i).padStart(4, '0')}<${i}>`
+/** The suffix of one key survives prefix compression and Snappy, so it can be found in a table. */
+const MARK = '<hidden>'
+const keyOf = (i: number): string => `\xe9${String(i).padStart(4, '0')}${i === 1_000 ? MARK : `<${i}>`}`
 const valueFor = (i: number, version: string): string => `${version} ${i}`.padEnd(300)
 const KEYS = Array.from({ length: 2_000 }, (_, i) => keyOf(i))
 const HIT = keyOf(1_000)
@@ -37,14 +39,18 @@ async function fill(engine: DataEngine, versions: readonly string[]): Promise<st
   }
   await (await open(engine)).close()
   assert(engine.kind !== 'memory')
+  if (engine.kind === 'classic-level') return blockWith(engine.directory, valueFor(1_000, 'new')).file
   const names = fs.readdirSync(engine.directory, { recursive: true, encoding: 'utf8' })
   const tables = names.filter((name) => /\.(ldb|sst)$/.test(name)).map((name) => path.join(engine.directory, name))
   return tables.find((file) => fs.readFileSync(file).includes(valueFor(1_000, 'new'))) ?? assert.fail()
 }
 
+/** Snappy stores the first occurrence of a text as it is, so a compressed block still decodes afterwards. */
 function hideKey(file: string): void {
   const content = fs.readFileSync(file)
-  content.write('=', content.indexOf('<1000>'))
+  const at = content.indexOf(MARK.slice(1))
+  assert(at >= 0)
+  content.write('=', at)
   fs.writeFileSync(file, content)
 }
 
@@ -63,8 +69,16 @@ async function assertOnlyBlockLost(store: DataStore): Promise<void> {
   await store.destroyGroup(1, ALL)
 }
 
-// The iterators of the legacy RocksDB binding do not verify blocks.
-for (const { name, place } of engines.filter((engine) => ['classic-level', 'rocksdb'].includes(engine.name))) {
+const compression = await compressionOf('snappy')
+
+for (const { name, place } of [
+  // The iterators of the legacy RocksDB binding do not verify blocks.
+  ...engines.filter((engine) => ['classic-level', 'rocksdb'].includes(engine.name)),
+  {
+    name: 'classic-level with Snappy',
+    place: (): DataEngine => ({ kind: 'classic-level', directory: temporaryDirectory(), compression }),
+  },
+]) {
   describe(name, () => {
     for (const versions of [['new'], ['old', 'new']]) {
       test(`every kind of read fails at a hidden key with ${versions.length - 1} older versions`, async () => {

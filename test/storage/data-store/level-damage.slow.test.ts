@@ -3,6 +3,7 @@
  * current, at an earlier valid state, or reported as corrupt.
  */
 import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
 import {
   cpSync,
   existsSync,
@@ -19,6 +20,7 @@ import { before, test } from 'node:test'
 import { LevelKvStore } from '../../../src/storage/engines/level/index.ts'
 import { Manifest } from '../../../src/storage/engines/level/manifest.ts'
 import {
+  type Compression,
   type DataStore,
   DataStoreError,
   type KeyRange,
@@ -29,6 +31,7 @@ import {
 import { hasOwnKeys, WHOLE_ENGINE } from '../../../src/storage/layout.ts'
 import { poll } from '../../../tools/dev/cluster/poll.ts'
 import { testClock } from './clock.ts'
+import { compressionOf, countBlocks } from './compression.ts'
 import { bytes, temporaryDirectory, text, withCode } from './support.ts'
 
 const GROUPS = [1, 2, 3] as const
@@ -39,12 +42,23 @@ const PLACES = 6
 /** LevelDB begins a new file when it has collected this much. */
 const WRITE_BUFFER_BYTES = 64 * 1024
 
-/** What a process had when it ended: tables of several levels, a write-ahead file with several flushes in it. */
-const original = path.join(temporaryDirectory(), 'store')
+/** The compression of the earlier and the last rounds. */
+const SETTINGS = { none: ['none', 'none'], snappy: ['snappy', 'snappy'], mixed: ['snappy', 'none'] } as const
+type Tables = keyof typeof SETTINGS
 
+/** What a process had when it ended: tables of several levels, a write-ahead file with several flushes in it. */
+const originals = temporaryDirectory()
+const original = path.join(originals, 'none')
+
+async function engineOf(directory: string, setting: Compression) {
+  const compression = await compressionOf(setting)
+  return { kind: 'classic-level', directory, compression, writeBufferBytes: WRITE_BUFFER_BYTES } as const
+}
+
+/** The name of the directory determines its compression. */
 async function open(directory: string, clock = testClock): Promise<DataStore> {
   return await openDataStore({
-    engine: { kind: 'classic-level', directory, writeBufferBytes: WRITE_BUFFER_BYTES },
+    engine: await engineOf(directory, path.basename(directory) === 'snappy' ? 'snappy' : 'none'),
     overlayBytes: 32 << 20,
     clock,
     hasLog: true,
@@ -72,13 +86,24 @@ function contentOf(group: number, round: number): Map<string, string> {
 }
 
 before(async () => {
+  for (const [tables, [first, second]] of Object.entries(SETTINGS)) {
+    const directory = path.join(originals, tables)
+    if (first === second) await writeRounds(directory, first, 1, ROUNDS)
+    else {
+      await writeRounds(directory, first, 1, ROUNDS - 3)
+      await writeRounds(directory, second, ROUNDS - 2, ROUNDS)
+    }
+  }
+})
+
+async function writeRounds(directory: string, setting: Compression, first: number, last: number): Promise<void> {
   const fresh = await openDataStore({
-    engine: { kind: 'classic-level', directory: original, writeBufferBytes: WRITE_BUFFER_BYTES },
+    engine: await engineOf(directory, setting),
     overlayBytes: 32 << 20,
     clock: testClock,
     onFatal: assert.fail,
   })
-  for (let round = 1; round <= ROUNDS; round++) {
+  for (let round = first; round <= last; round++) {
     for (const group of GROUPS) {
       const now = contentOf(group, round)
       const then = contentOf(group, round - 1)
@@ -89,11 +114,11 @@ before(async () => {
     await fresh.flush()
   }
   await fresh.close()
-})
+}
 
-function copy(): string {
-  const directory = path.join(temporaryDirectory(), 'store')
-  cpSync(original, directory, { recursive: true })
+function copy(tables: Tables = 'none'): string {
+  const directory = path.join(temporaryDirectory(), tables)
+  cpSync(path.join(originals, tables), directory, { recursive: true })
   return directory
 }
 
@@ -183,9 +208,13 @@ function places(size: number): number[] {
 }
 
 test('an unmodified directory is intact', async () => {
-  const { found, reasons } = await reopen(copy())
-  assert.deepEqual([...found.values()], [ROUNDS, ROUNDS, ROUNDS])
-  assert.deepEqual(reasons, [])
+  for (const tables of ['none', 'snappy', 'mixed'] as const) {
+    const { snappy, none } = countBlocks(path.join(originals, tables))
+    assert.deepEqual([snappy > 0, none > 0], [tables !== 'none', tables !== 'snappy'], tables)
+    const { found, reasons } = await reopen(copy(tables))
+    assert.deepEqual([...found.values()], [ROUNDS, ROUNDS, ROUNDS])
+    assert.deepEqual(reasons, [])
+  }
 })
 
 test('every kind of file is there to be damaged', () => {
@@ -193,12 +222,18 @@ test('every kind of file is there to be damaged', () => {
   assert.deepEqual([...kinds].sort(), ['#.ldb', '#.log', 'CHECKED', 'CURRENT', 'LOCK', 'LOG', 'MANIFEST-#'])
 })
 
-for (const kind of [/\.ldb$/, /\.log$/, /MANIFEST/, /CHECKED/, /CURRENT/, /LOCK$/, /LOG$/]) {
-  test(`a changed bit or byte in ${kind} is never served`, async () => {
-    for (const file of filesOf(original).filter((name) => kind.test(name))) {
+for (const [kind, tables] of [
+  ...[/\.ldb$/, /\.log$/, /MANIFEST/, /CHECKED/, /CURRENT/, /LOCK$/, /LOG$/].map((each) => [each, 'none'] as const),
+  [/\.ldb$/, 'snappy'],
+  [/\.ldb$/, 'mixed'],
+] as const) {
+  const files = (): string[] => filesOf(path.join(originals, tables)).filter((name) => kind.test(name))
+
+  test(`a changed bit or byte in ${kind} is never served (compression: ${tables})`, async () => {
+    for (const file of files()) {
       const { size } = statSync(file)
       for (const [i, place] of places(size).entries()) {
-        const directory = copy()
+        const directory = copy(tables)
         const damaged = path.join(directory, 'level', path.basename(file))
         const content = readFileSync(damaged)
         content[place] = i % 2 === 0 ? (content[place] ?? 0) ^ (1 << (i % 8)) : (content[place] ?? 0) ^ 0xff
@@ -211,11 +246,11 @@ for (const kind of [/\.ldb$/, /\.log$/, /MANIFEST/, /CHECKED/, /CURRENT/, /LOCK$
     }
   })
 
-  test(`${kind}, cut short or gone, is noticed or does not matter`, async () => {
-    for (const file of filesOf(original).filter((name) => kind.test(name))) {
+  test(`${kind}, cut short or gone, is noticed or does not matter (compression: ${tables})`, async () => {
+    for (const file of files()) {
       const { size } = statSync(file)
       for (const length of new Set([undefined, 0, size >> 1, Math.max(0, size - 1)])) {
-        const directory = copy()
+        const directory = copy(tables)
         const damaged = path.join(directory, 'level', path.basename(file))
         if (length === undefined) rmSync(damaged)
         else truncateSync(damaged, length)
@@ -312,7 +347,14 @@ async function largeStore(directory: string): Promise<string[]> {
   }
   await store.close()
   const level = path.join(directory, 'level')
-  const raw = await LevelKvStore.open({ directory: level, cacheBytes: 1 << 20, writeBufferBytes: 1 << 20 })
+  const compression = path.basename(directory) === 'snappy' ? 'snappy' : 'none'
+  const raw = await LevelKvStore.open({
+    directory: level,
+    cacheBytes: 1 << 20,
+    writeBufferBytes: 1 << 20,
+    compression,
+    tableBytes: compression === 'snappy' ? 1 << 20 : 8 << 20,
+  })
   await raw.compact(WHOLE_ENGINE)
   await raw.close()
   const manifest = await Manifest.find(level)
@@ -326,7 +368,7 @@ const LARGE_KEYS = 200
 const ALL: KeyRange = { start: '', end: undefined }
 
 function largeValue(group: number, i: number): Buffer {
-  return Buffer.alloc(40_000, `${group} ${i} `)
+  return Buffer.alloc(40_000, createHash('shake256', { outputLength: 3_000 }).update(`${group} ${i}`).digest())
 }
 
 const TABLE_DAMAGES: Readonly<Record<string, (file: string) => void>> = {
@@ -343,50 +385,52 @@ function flipAt(file: string, place: number): void {
   writeFileSync(file, content)
 }
 
-test('a corrupt table of user keys affects only the groups with keys in it', async () => {
-  const large = path.join(temporaryDirectory(), 'store')
-  const tables = await largeStore(large)
-  assert.ok(tables.length >= 2, `${tables.length} tables`)
-  for (const [what, damage] of Object.entries(TABLE_DAMAGES)) {
-    const directory = path.join(temporaryDirectory(), 'store')
-    cpSync(large, directory, { recursive: true })
-    damage(path.join(directory, 'level', tables.at(-1) ?? ''))
-    const store = await open(directory)
-    const ended = new Ended()
-    store.setScrubRate(2 ** 40)
-    store.watchLosses(ended)
-    store.examine(ALL)
-    await poll('everything was looked at', 30_000, async () => ended.hasFinished)
-    assert.deepEqual(store.damaged(), [], what)
-    assert.notDeepEqual(ended.reasons, [], what)
-    assert.ok(ended.groups.has(3) && !ended.groups.has(1), `a table that ${what} ended ${[...ended.groups].join()}`)
-    for (const group of GROUPS) {
-      if (ended.groups.has(group)) {
-        // As when it is rebuilt.
-        await store.destroyGroup(group, rangeOf(group), bytes('gone'))
-        for (let i = 0; i < LARGE_KEYS; i++) store.put(group, `${group}-${i}`, largeValue(group, i))
-        store.setState(group, bytes('large'))
-        await store.flush()
+for (const name of ['none', 'snappy']) {
+  test(`a corrupt table of user keys affects only the groups with keys in it (compression: ${name})`, async () => {
+    const large = path.join(temporaryDirectory(), name)
+    const tables = await largeStore(large)
+    assert.ok(tables.length >= 2, `${tables.length} tables`)
+    for (const [what, damage] of Object.entries(TABLE_DAMAGES)) {
+      const directory = path.join(temporaryDirectory(), name)
+      cpSync(large, directory, { recursive: true })
+      damage(path.join(directory, 'level', tables.at(-1) ?? ''))
+      const store = await open(directory)
+      const ended = new Ended()
+      store.setScrubRate(2 ** 40)
+      store.watchLosses(ended)
+      store.examine(ALL)
+      await poll('everything was looked at', 30_000, async () => ended.hasFinished)
+      assert.deepEqual(store.damaged(), [], what)
+      assert.notDeepEqual(ended.reasons, [], what)
+      assert.ok(ended.groups.has(3) && !ended.groups.has(1), `a table that ${what} ended ${[...ended.groups].join()}`)
+      for (const group of GROUPS) {
+        if (ended.groups.has(group)) {
+          // As when it is rebuilt.
+          await store.destroyGroup(group, rangeOf(group), bytes('gone'))
+          for (let i = 0; i < LARGE_KEYS; i++) store.put(group, `${group}-${i}`, largeValue(group, i))
+          store.setState(group, bytes('large'))
+          await store.flush()
+        }
+        const keys = Array.from({ length: LARGE_KEYS }, (_, i) => `${group}-${i}`)
+        const values = await store.getMany(keys)
+        for (const [i, value] of values.entries())
+          assert.ok(value && largeValue(group, i).equals(value), `${what}: ${keys[i]}`)
       }
-      const keys = Array.from({ length: LARGE_KEYS }, (_, i) => `${group}-${i}`)
-      const values = await store.getMany(keys)
-      for (const [i, value] of values.entries())
-        assert.ok(value && largeValue(group, i).equals(value), `${what}: ${keys[i]}`)
+      await poll('nothing is noted any more', 10_000, async () => !existsSync(path.join(directory, 'damage.json')))
+      await store.close()
+      // The excised table stays valid.
+      const again = await open(directory)
+      const quiet = new Ended()
+      again.setScrubRate(2 ** 40)
+      again.watchLosses(quiet)
+      again.examine(ALL)
+      await poll('everything was looked at again', 30_000, async () => quiet.hasFinished)
+      assert.deepEqual([quiet.reasons, again.damaged()], [[], []], what)
+      await again.close()
+      rmSync(path.dirname(directory), { recursive: true })
     }
-    await poll('nothing is noted any more', 10_000, async () => !existsSync(path.join(directory, 'damage.json')))
-    await store.close()
-    // The excised table stays valid.
-    const again = await open(directory)
-    const quiet = new Ended()
-    again.setScrubRate(2 ** 40)
-    again.watchLosses(quiet)
-    again.examine(ALL)
-    await poll('everything was looked at again', 30_000, async () => quiet.hasFinished)
-    assert.deepEqual([quiet.reasons, again.damaged()], [[], []], what)
-    await again.close()
-    rmSync(path.dirname(directory), { recursive: true })
-  }
-})
+  })
+}
 
 test('only settled data is independent of the write-ahead log', async () => {
   for (const isSettled of [true, false]) {

@@ -39,6 +39,7 @@ async function pausedMs(lateMs: number): Promise<number> {
     allowsUnchecksummed: false,
     found: fail,
     settle: fail,
+    record: () => assert.fail(),
     settleRecord: fail,
     repairSplitKeys: fail,
     isDamaged: fail,

@@ -7,6 +7,7 @@ import path from 'node:path'
 import type { Readable } from 'node:stream'
 import test from 'node:test'
 import { FORMAT_FIRST, FORMAT_READ, FORMAT_TTL } from '../../../src/base/index.ts'
+import { FORMAT_COMPRESSED_DIRECTORY } from '../../../src/storage/directory/data-directory.ts'
 import { describeThisProcess } from '../../../src/storage/directory/lock-holder.ts'
 import { acquireDataDirectory, LogStoreError, type LogStoreErrorCode } from '../../../src/storage/index.ts'
 import { program } from '../../support/places.ts'
@@ -63,10 +64,10 @@ test('a directory of another store is refused and left alone', async (context) =
 test('a newer or unreadable identity is refused', async (context) => {
   const directory = temporaryDirectory(context)
   const identity = path.join(directory, 'flotilla.json')
-  fs.writeFileSync(identity, JSON.stringify({ format: FORMAT_READ + 1 }))
+  fs.writeFileSync(identity, JSON.stringify({ format: FORMAT_COMPRESSED_DIRECTORY + 1 }))
   await assert.rejects(
     acquireDataDirectory(directory, { storeId: 's1' }, () => 'x'),
-    failsWith('UNSUPPORTED_VERSION', new RegExp(`format ${FORMAT_READ + 1}`)),
+    failsWith('UNSUPPORTED_VERSION', new RegExp(`format ${FORMAT_COMPRESSED_DIRECTORY + 1}`)),
   )
   fs.writeFileSync(identity, '{"format": 1')
   await assert.rejects(
@@ -302,4 +303,21 @@ test('a directory that cannot be used says why', async (context) => {
     acquireDataDirectory(file, { storeId: 's1' }, () => 'x'),
     failsWith('IO_ERROR', /cannot use the data directory .*file/),
   )
+})
+
+test('the mark for compressed tables exceeds every cluster format, which it preserves', async (context) => {
+  const directory = temporaryDirectory(context)
+  const stored = () => JSON.parse(fs.readFileSync(path.join(directory, 'flotilla.json'), 'utf8'))
+  const acquire = () => acquireDataDirectory(directory, { storeId: 's1', clusterId: 'c' }, () => 'first')
+  const first = await acquire()
+  await Promise.all([first.raiseFormat(FORMAT_TTL), first.markCompressed()])
+  assert.deepEqual(stored(), { format: 11, clusterFormat: FORMAT_TTL, storeId: 's1', incarnation: 'first' })
+  assert(stored().format > FORMAT_READ)
+  await first.release()
+  const second = await acquire()
+  assert.deepEqual([second.format, second.isCompressed], [FORMAT_TTL, true])
+  second.join()
+  await second.raiseFormat(FORMAT_READ)
+  await second.release()
+  assert.deepEqual([stored().format, stored().clusterFormat], [11, FORMAT_READ])
 })

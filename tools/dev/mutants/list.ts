@@ -5,6 +5,7 @@ import { AUDIT_MUTANTS } from './audit-mutants.ts'
 import { BENCH_MUTANTS } from './bench-mutants.ts'
 import { BULK_MUTANTS } from './bulk-mutants.ts'
 import { CLIENT_MUTANTS } from './client-mutants.ts'
+import { COMPRESSION_MUTANTS } from './compression-mutants.ts'
 import { CONSISTENCY_MUTANTS } from './consistency-mutants.ts'
 import { COORDINATION_MUTANTS } from './coordination-mutants.ts'
 import { CORE_MUTANTS } from './core-mutants.ts'
@@ -44,6 +45,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LIVENESS_MUTANTS,
   ...STORAGE_MUTANTS,
   ...KEY_VERSION_MUTANTS,
+  ...COMPRESSION_MUTANTS,
   ...DIRECTORY_MUTANTS,
   ...SPACE_MUTANTS,
   ...REBUILD_MUTANTS,

@@ -20,6 +20,8 @@ export type Area =
   | 'leases'
   | 'segment log'
   | 'key versions'
+  | 'compression'
+  | 'reopening'
   | 'data store'
   | 'directory'
   | 'machine'
@@ -66,6 +68,8 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   leases: ['test/sim/leases.slow.test.ts'],
   'segment log': ['test/storage/log', 'test/fuzz'],
   'key versions': ['test/storage/data-store/level-snapshots.test.ts', 'test/storage/data-store/version-repair.test.ts'],
+  compression: ['test/server/directory/compression.slow.test.ts'],
+  reopening: ['test/storage/data-store/level-reopen.slow.test.ts'],
   'data store': ['test/storage/data-store', 'test/fuzz'],
   directory: [
     'test/server/directory/lock.test.ts',

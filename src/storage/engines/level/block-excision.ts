@@ -1,7 +1,7 @@
 /**
  * Replaces corrupt blocks of a table with empty ones of the same length. Otherwise a compaction would fail permanently,
  * or copy the corruption under a valid checksum. The data is lost, so the caller must first quarantine the affected
- * replicas. LevelDB rereads memory-mapped blocks on each use, so the change takes effect while it runs.
+ * replicas. LevelDB has no block cache here, and rereads a block on each use, so the change takes effect while it runs.
  */
 import { promises as fs } from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'

@@ -3,7 +3,8 @@
  *
  * A file is a sequence of blocks and a 48-byte footer: the handles of the metaindex and index blocks (four varints),
  * zero padding, and an 8-byte magic number. A handle (`BlockHandle`) is a block's offset and length. It excludes the
- * 5-byte trailer: the compression type (0 for none) and the masked CRC-32C of the block and type.
+ * 5-byte trailer: the compression type (0: none, 1: Snappy) and the masked CRC-32C of the stored block and its type.
+ * LevelDB stores a block uncompressed if Snappy saves less than an eighth, so one table can have both types.
  *
  * | block     | entries                                                                                      |
  * |-----------|----------------------------------------------------------------------------------------------|
@@ -23,6 +24,11 @@ export const TRAILER_BYTES = 5
 export const INTERNAL_BYTES = 8
 /** The type of a tombstone. */
 export const DELETION = 0
+/** The compression types. */
+const UNCOMPRESSED = 0
+const SNAPPY = 1
+/** A Snappy element of three bytes yields at most 64. */
+const EXPANSION_MAX = 22
 const MAGIC = Buffer.from('57fb808b247547db', 'hex')
 
 export interface BlockHandle {
@@ -74,7 +80,26 @@ export function isSound(bytes: Buffer, at: number, { bytes: length }: BlockHandl
   return bytes.readUInt32LE(at + length + 1) === masked(crc32c(bytes, at, at + length + 1))
 }
 
-/** Returns the content followed by its trailer. */
+/** Returns the content of the verified block at `at`, or undefined if it cannot be decompressed. */
+export async function contentOf(
+  bytes: Buffer,
+  at: number,
+  { bytes: length }: BlockHandle,
+): Promise<Buffer | undefined> {
+  const stored = bytes.subarray(at, at + length)
+  const type = bytes[at + length]
+  if (type !== SNAPPY) return type === UNCOMPRESSED ? stored : undefined
+  // Outside the `try`, because a missing package must not look like corruption.
+  const { uncompress } = await import('./snappy.ts')
+  try {
+    return uncompress(stored, EXPANSION_MAX * length)
+  } catch {
+    // The package throws only for malformed input.
+    return undefined
+  }
+}
+
+/** Returns the uncompressed content followed by its trailer. */
 export function withTrailer(content: Uint8Array): Buffer {
   const bytes = Buffer.alloc(content.length + TRAILER_BYTES)
   bytes.set(content)

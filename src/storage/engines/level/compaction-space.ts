@@ -1,7 +1,7 @@
 /** Measures the temporary disk space of LevelDB's own compactions, from its properties and its directory. */
 import { promises as fs } from 'node:fs'
 import path from 'node:path'
-import type { Level } from './level-reads.ts'
+import type { Level } from './level-handle.ts'
 
 /** The size of levels 0 and 1, which one compaction rewrites. Each row of the statistics has a level, its tables and MiB. */
 export function topLevelBytes(level: Level): number {

@@ -3,6 +3,7 @@
  * thread, and workers reach them through `worker-link.ts`.
  */
 import type { EngineKey, EngineRange } from '../../kv-store.ts'
+import type { Suspendable } from './level-handle.ts'
 import type { PreImages } from './undo/pre-images.ts'
 import type { UndoLog } from './undo/undo-log.ts'
 import { WriteGate } from './write-gate.ts'
@@ -12,6 +13,11 @@ export interface Coordinator {
   beginRead(): () => void
   /** Saves the pre-images of `keys` that snapshots need, and runs `write` with every other writer excluded. */
   write(keys: readonly EngineKey[], write: () => Promise<void>): Promise<void>
+  /**
+   * Excises a block that the engine could not decode, and reopens the engine. Call it within `write`. The tables of
+   * `suspects` are searched first. Resolves with false if no such block is found, or if it cannot be excised.
+   */
+  recover(suspects: readonly EngineRange[]): Promise<boolean>
   /** Starts to save the pre-images of all keys in the ranges. */
   retain(ranges: readonly EngineRange[]): PreImages
   close(): Promise<void>
@@ -20,6 +26,10 @@ export interface Coordinator {
 export class LocalCoordinator implements Coordinator {
   readonly gate = new WriteGate()
   readonly undoLog: UndoLog
+  /** The handles of the running worker tasks. */
+  readonly workerHandles = new Set<Suspendable>()
+  /** Replaced by an owner that can find corrupt blocks. */
+  recover: Coordinator['recover'] = async () => false
 
   constructor(undoLog: UndoLog) {
     this.undoLog = undoLog

@@ -5,7 +5,7 @@
 import { DataStoreError } from '../../data-store.ts'
 import type { EngineBatch, EngineKey } from '../../kv-store.ts'
 import { engineError } from '../engine-error.ts'
-import type { Level } from './level-reads.ts'
+import type { Level } from './level-handle.ts'
 
 /** The memory that a memtable needs for each entry, besides its key and value. */
 const ENTRY_BYTES = 32
@@ -62,8 +62,9 @@ export class LevelBatch implements EngineBatch {
   }
 }
 
+/** Unlike `level.batch()`, it also works while the database is being reopened. */
 export function openBatch(level: Level): BatchHooks {
-  const batch: unknown = level.batch()
+  const batch = (level as unknown as { _chainedBatch?(): unknown })._chainedBatch?.()
   if (!hasHooks(batch)) {
     throw new DataStoreError('ENGINE_UNAVAILABLE', 'this classic-level lacks the batch hooks; install version 3')
   }

@@ -9,6 +9,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { assert, extended, isError } from '../../../base/index.ts'
 import { tableBytesFor } from '../../directory/file-sizes.ts'
+import type { Compression } from '../../directory/table-compression.ts'
 import { removeOwnFiles } from '../../files/index.ts'
 import type {
   BriefSnapshot,
@@ -25,7 +26,8 @@ import { readAll } from '../read-all.ts'
 import { topLevelBytes, transientTableBytes } from './compaction-space.ts'
 import { type Coordinator, LocalCoordinator } from './coordinator.ts'
 import { type BatchHooks, type BatchOwner, LevelBatch, openBatch } from './level-batch.ts'
-import { type Level, LevelReads } from './level-reads.ts'
+import { type Level, LevelHandle } from './level-handle.ts'
+import { LevelReads } from './level-reads.ts'
 import { loadClassicLevel } from './load-binding.ts'
 import type { ReadVerifier } from './read-verifier.ts'
 import { UNDO_FILE_LAYOUT } from './undo/undo-file.ts'
@@ -37,9 +39,13 @@ import { WriteThrottle } from './write-throttle.ts'
 
 /**
  * LevelDB writes each block with its own system call, which also wakes the scrubber's directory watcher. Compared with
- * the default of 4 KiB, this saves a third of the engine's CPU time for writes.
+ * the default of 4 KiB, 32 KiB saves a third of the engine's CPU time for writes. Compressed blocks are smaller, because
+ * a get decompresses a whole one.
  */
-const BLOCK_BYTES = 32 * 1024
+const TABLE_OPTIONS = {
+  none: { compression: false, blockSize: 32 * 1024 },
+  snappy: { compression: true, blockSize: 8 * 1024 },
+}
 /**
  * Keeps the tables of 40 GB open; the default covers 8 GB. A read from an unopened table takes 400 us instead of 33 us.
  * Each open table holds up to 100 KB of index. LevelDB limits its own file descriptors to a fifth of the process limit.
@@ -58,6 +64,8 @@ export interface LevelOptions {
   /** The memtable size; up to two may exist. Larger values reduce compactions. */
   readonly writeBufferBytes: number
   readonly tableBytes?: number
+  /** Applies to new tables. Defaults to `none`. */
+  readonly compression?: Compression
   /** Required in a worker, whose writes also yield to the others while compaction is behind. */
   readonly link?: WorkerLink
   /** Whether writes skip the sync, because no later process reads the database. */
@@ -69,28 +77,34 @@ const SYNCED = { sync: true }
 const NO_KEYS = { start: '\x00', end: '\x00\x00' }
 
 export class LevelKvStore implements KvStore {
+  /** The compression of new tables from the next `reopen` on. */
+  compression: Compression
+  readonly #handle: LevelHandle
   readonly #level: Level
   readonly #verifier: ReadVerifier | undefined
-  readonly #coordinator: Coordinator
+  readonly #coordinator: LocalCoordinator | RemoteCoordinator
   readonly #reads: LevelReads
   readonly #batchOwner: BatchOwner
-  /** An empty batch for the next caller; LevelDB closes it with the database. */
+  /** An empty batch for the next caller. */
   #spare: BatchHooks | undefined
+  #hasFailedWrite = false
   readonly getSync: (key: EngineKey) => Uint8Array | undefined
 
-  private constructor(level: Level, options: LevelOptions, verifier: ReadVerifier | undefined) {
+  private constructor(handle: LevelHandle, options: LevelOptions, remote?: RemoteCoordinator, verifier?: ReadVerifier) {
+    const { level } = handle
+    const { writeBufferBytes, isTemporary, compression = 'none' } = options
+    this.compression = compression
     this.#verifier = verifier
+    this.#handle = handle
     this.#level = level
-    const countTables = (): number => Number(level.getProperty('leveldb.num-files-at-level0'))
-    const { link, writeBufferBytes, isTemporary } = options
-    const throttle = new WriteThrottle(countTables, writeBufferBytes / (link === undefined ? 1 : BACKGROUND_FACTOR))
-    this.#coordinator =
-      link === undefined ? new LocalCoordinator(this.#createUndoLog(options)) : new RemoteCoordinator(link)
-    this.#reads = new LevelReads(level, this.#coordinator)
+    const countTables = (): number => (handle.isOpen ? Number(level.getProperty('leveldb.num-files-at-level0')) : 0)
+    const throttle = new WriteThrottle(countTables, writeBufferBytes / (remote === undefined ? 1 : BACKGROUND_FACTOR))
+    this.#coordinator = remote ?? new LocalCoordinator(this.#createUndoLog(options))
+    this.#reads = new LevelReads(handle, this.#coordinator)
     this.#batchOwner = {
       write: async (batch, keys, bytes) => {
         await throttle.admit(bytes)
-        await this.#coordinator.write(keys, () => batch._write({ sync: isTemporary !== true }))
+        await this.#coordinator.write(keys, () => this.#write(() => batch._write({ sync: isTemporary !== true })))
       },
       release: (batch) => this.#reuse(batch),
     }
@@ -102,8 +116,8 @@ export class LevelKvStore implements KvStore {
     return new UndoLog({
       directory: undoDirectory(options),
       engine: this,
-      compactionBytes: () => topLevelBytes(this.#level) + 2 * options.writeBufferBytes,
-      compactedBytes: () => transientTableBytes(this.#level),
+      compactionBytes: () => (this.#handle.isOpen ? topLevelBytes(this.#level) : 0) + 2 * options.writeBufferBytes,
+      compactedBytes: () => this.#handle.use(() => transientTableBytes(this.#level)),
       openIndex: (directory) => LevelKvStore.open({ ...UNDO_INDEX, directory, writeBufferBytes }),
     })
   }
@@ -111,28 +125,80 @@ export class LevelKvStore implements KvStore {
   /** Creates the directory where needed. Rejects with STORE_LOCKED when another process has it open. */
   static async open(options: LevelOptions, verifier?: ReadVerifier): Promise<LevelKvStore> {
     const Database = await loadClassicLevel()
-    // Before the engine opens, which needs free space.
-    if (options.link === undefined)
-      await removeOwnFiles(undoDirectory(options), { folders: [/^\d+$/, UNDO_FILE_LAYOUT] })
-    const level: Level = new Database(options.directory, {
-      keyEncoding: 'utf8',
-      valueEncoding: 'buffer',
-      multithreading: true,
-      cacheSize: options.cacheBytes,
-      writeBufferSize: options.writeBufferBytes,
-      blockSize: BLOCK_BYTES,
-      maxFileSize: options.tableBytes ?? tableBytesFor(),
-      maxOpenFiles: OPEN_TABLES_MAX,
-      // Uncompressed tables save CPU and make size estimates reflect the data. Snapshots are compressed separately.
-      compression: false,
-    })
-    try {
-      await level.open()
-    } catch (error) {
-      // Lock, corruption and I/O errors arrive wrapped in an open error.
-      throw engineError(isError(error) && error.cause !== undefined ? error.cause : error, 'open the database')
+    const open = async (): Promise<LevelHandle> => {
+      const handle = new LevelHandle(
+        new Database(options.directory, {
+          keyEncoding: 'utf8',
+          valueEncoding: 'buffer',
+          multithreading: true,
+          cacheSize: options.cacheBytes,
+          writeBufferSize: options.writeBufferBytes,
+          maxFileSize: options.tableBytes ?? tableBytesFor(),
+          maxOpenFiles: OPEN_TABLES_MAX,
+          ...TABLE_OPTIONS[options.compression ?? 'none'],
+        }),
+      )
+      await handle.open()
+      return handle
     }
-    return new LevelKvStore(level, options, verifier)
+    if (options.link !== undefined) {
+      const remote = new RemoteCoordinator(options.link)
+      return new LevelKvStore(await remote.attach(open), options, remote)
+    }
+    // Before the engine opens, which needs free space.
+    await removeOwnFiles(undoDirectory(options), { folders: [/^\d+$/, UNDO_FILE_LAYOUT] })
+    return new LevelKvStore(await open(), options, undefined, verifier)
+  }
+
+  /** LevelDB rejects a write with this code before logging it. After any other error, the outcome is unknown. */
+  async #write(write: () => Promise<void>): Promise<void> {
+    for (;;) {
+      try {
+        return await this.#handle.use(write)
+      } catch (error) {
+        const isRejected = isError(error) && 'code' in error && error.code === 'LEVEL_CORRUPTION'
+        this.#hasFailedWrite = true
+        if (!isRejected || !(await this.#coordinator.recover([]))) throw error
+        this.#hasFailedWrite = false
+      }
+    }
+  }
+
+  /** Runs `run` with every other writer excluded. */
+  exclusively(run: () => Promise<void>): Promise<void> {
+    return this.#coordinator.write([], run)
+  }
+
+  /** For a reader that could not decode a block in `suspects`. A failed write is final. See `Coordinator.recover`. */
+  async recover(suspects: readonly EngineRange[]): Promise<boolean> {
+    if (this.#hasFailedWrite) return false
+    let isRecovered = false
+    await this.exclusively(async () => {
+      isRecovered = await this.#coordinator.recover(suspects)
+    })
+    return isRecovered
+  }
+
+  /** Sets the implementation of `Coordinator.recover`. */
+  recoverWith(recover: Coordinator['recover']): void {
+    this.#local.recover = recover
+  }
+
+  /**
+   * Closes the database in all threads, and runs `steps`, which must call `open`. Every other writer must be excluded.
+   * After a failure, all later calls reject.
+   */
+  async reopen(steps: (open: () => Promise<void>) => Promise<void>): Promise<void> {
+    const workers = [...this.#local.workerHandles]
+    try {
+      await Promise.all(workers.map((worker) => worker.suspend()))
+      await this.#handle.suspend()
+      await steps(() => this.#handle.resume(TABLE_OPTIONS[this.compression]))
+    } catch (error) {
+      for (const handle of [this.#handle, ...workers]) handle.abandon()
+      throw engineError(error, 'reopen the database')
+    }
+    await Promise.all(workers.map((worker) => worker.resume()))
   }
 
   /** Returns the link for one worker task. Close it when the task has ended. */
@@ -183,10 +249,11 @@ export class LevelKvStore implements KvStore {
    * sequence number and is therefore right even if the versions are misplaced. `onWriteFailed` maps a write error.
    */
   rewrite(key: EngineKey, onWriteFailed: (error: unknown) => Error): Promise<void> {
-    return this.#coordinator.write([], async () => {
+    return this.exclusively(async () => {
       const [entry] = await readAll(this, { start: key, end: `${key}\0` })
-      const write = entry === undefined ? this.#level.del(key, SYNCED) : this.#level.put(key, entry[1], SYNCED)
-      await write.catch((error: unknown) => Promise.reject(onWriteFailed(error)))
+      const write = (): Promise<void> =>
+        entry === undefined ? this.#level.del(key, SYNCED) : this.#level.put(key, entry[1], SYNCED)
+      await this.#write(write).catch((error: unknown) => Promise.reject(onWriteFailed(error)))
     })
   }
 
@@ -204,7 +271,7 @@ export class LevelKvStore implements KvStore {
 
   async approximateBytes(range: EngineRange): Promise<number> {
     try {
-      return await this.#level.approximateSize(range.start, range.end)
+      return await this.#handle.use(() => this.#level.approximateSize(range.start, range.end))
     } catch (error) {
       throw engineError(error, 'estimate a size')
     }
@@ -226,7 +293,7 @@ export class LevelKvStore implements KvStore {
     try {
       await this.#coordinator.write([], async () => {
         const before = await newestLog()
-        compaction = this.#level.compactRange(start, end)
+        compaction = this.#handle.use(() => this.#level.compactRange(start, end))
         const ended = compaction.then(() => true)
         for (let delayMs = 1; !(await Promise.race([ended, sleep(delayMs, false)])); delayMs++)
           if ((await newestLog()) > before) return
@@ -238,8 +305,14 @@ export class LevelKvStore implements KvStore {
   }
 
   async close(): Promise<void> {
-    await this.#coordinator.close()
-    await this.#reads.close()
+    const coordinator = this.#coordinator
+    if (coordinator instanceof LocalCoordinator) {
+      await coordinator.close()
+      await this.#reads.close()
+      return
+    }
+    // The main thread takes a closed link to mean that the handle is closed.
+    await coordinator.detach(() => this.#reads.close()).finally(() => coordinator.close())
   }
 }
 

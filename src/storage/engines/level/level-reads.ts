@@ -2,9 +2,11 @@
  * Reads LevelDB without leaving a snapshot registered. The binding takes one for every asynchronous get and every
  * iterator, so gets register at the write gate, and an iterator releases its snapshot as soon as it exists. It then holds
  * its own tables and memtables. This relies on the internals of classic-level, whose version is therefore pinned.
+ *
+ * A read that is requested while the database is being reopened starts before the next write, so it sees the same data.
  */
 import type { AbstractSnapshot } from 'abstract-level'
-import type { ClassicLevel, Iterator } from 'classic-level'
+import type { Iterator } from 'classic-level'
 import { assert, isError } from '../../../base/index.ts'
 import { DataStoreError } from '../../data-store.ts'
 import type {
@@ -18,9 +20,8 @@ import type {
 import { engineError } from '../engine-error.ts'
 import { ScanPosition } from '../scan-position.ts'
 import type { Coordinator } from './coordinator.ts'
+import type { Level, LevelHandle } from './level-handle.ts'
 import type { ReadCheck } from './read-verifier.ts'
-
-export type Level = ClassicLevel<string, Uint8Array>
 
 type NativeIterator = Iterator<Level, string, Uint8Array>
 
@@ -32,12 +33,17 @@ interface IteratorHooks {
 const LIMIT_MAX = 2 ** 31 - 1
 
 export class LevelReads {
+  readonly #handle: LevelHandle
   readonly #level: Level
   readonly #coordinator: Coordinator
   readonly #iterators = new Set<LevelIterator>()
+  readonly #onClosed = (iterator: LevelIterator): void => {
+    if (this.#iterators.delete(iterator)) this.#handle.release()
+  }
 
-  constructor(level: Level, coordinator: Coordinator) {
-    this.#level = level
+  constructor(handle: LevelHandle, coordinator: Coordinator) {
+    this.#handle = handle
+    this.#level = handle.level
     this.#coordinator = coordinator
   }
 
@@ -46,6 +52,9 @@ export class LevelReads {
     check: ReadCheck | undefined,
     snapshot?: AbstractSnapshot,
   ): Promise<(Uint8Array | undefined)[]> {
+    // A snapshot holds the handle already.
+    const admitted = snapshot === undefined ? this.#handle.acquire() : undefined
+    if (admitted !== undefined) await admitted
     const endRead = this.#coordinator.beginRead()
     let values: (Uint8Array | undefined)[]
     try {
@@ -55,22 +64,50 @@ export class LevelReads {
       throw engineError(error, 'read')
     } finally {
       endRead()
+      if (snapshot === undefined) this.#handle.release()
     }
     if (check !== undefined) await check(keys.map((key) => ({ start: key, end: `${key}\0` })))
     return values
   }
 
   briefSnapshot(check: ReadCheck | undefined): BriefSnapshot {
+    const admitted = this.#handle.acquire()
+    if (admitted === undefined) return this.#briefSnapshot(check)
+    const opening = admitted.then(() => this.#briefSnapshot(check))
+    return { getMany: async (keys) => (await opening).getMany(keys), close: closerOf(opening) }
+  }
+
+  #briefSnapshot(check: ReadCheck | undefined): BriefSnapshot {
     const snapshot = this.#level.snapshot()
     const endRead = this.#coordinator.beginRead()
-    return { getMany: (keys) => this.getMany(keys, check, snapshot), close: () => snapshot.close().finally(endRead) }
+    return {
+      getMany: (keys) => this.getMany(keys, check, snapshot),
+      close: () =>
+        snapshot.close().finally(() => {
+          endRead()
+          this.#handle.release()
+        }),
+    }
   }
 
   iterate(range: EngineRange, options: IterateOptions, check: ReadCheck | undefined): EngineIterator {
+    const admitted = this.#handle.acquire()
+    if (admitted === undefined) return this.#iterate(range, options, check)
+    const opening = admitted.then(() => this.#iterate(range, options, check))
+    return {
+      next: async (itemsMax) => (await opening).next(itemsMax),
+      verify: async () => (await opening).verify(),
+      close: closerOf(opening),
+    }
+  }
+
+  #iterate(range: EngineRange, options: IterateOptions, check: ReadCheck | undefined): EngineIterator {
     const stop = new StopSignal()
     const native = this.#openDetached(range, options, stop)
     const position = new ScanPosition(range, options.reverse)
-    return new LevelIterator(native, stop, position, limitOf(options), check, this.#iterators)
+    const iterator = new LevelIterator(native, stop, position, limitOf(options), check, this.#onClosed)
+    this.#iterators.add(iterator)
+    return iterator
   }
 
   #openDetached(range: EngineRange, options: IterateOptions, signal: StopSignal): NativeIterator {
@@ -100,6 +137,12 @@ export class LevelReads {
     while (this.#iterators.size > 0) await Promise.all([...this.#iterators].map((iterator) => iterator.close()))
     await this.#level.close()
   }
+}
+
+/** The reader's other calls report a failure to open. */
+function closerOf(opening: Promise<{ close(): Promise<void> }>): () => Promise<void> {
+  const opened = opening.catch(() => undefined)
+  return async () => (await opened)?.close()
 }
 
 /** The part of an `AbortSignal` that the binding uses. A real one adds a tenth to the cost of a short scan. */
@@ -132,27 +175,26 @@ class LevelIterator implements EngineIterator {
   readonly #stop: StopSignal
   readonly #position: ScanPosition
   readonly #check: ReadCheck | undefined
-  readonly #open: Set<LevelIterator>
+  readonly #onClosed: (iterator: LevelIterator) => void
   #reading: Promise<EngineEntry[]> | undefined
   /** The entries left until the native iterator's limit. */
   #remaining: number
   #isClosed = false
 
-  /** The iterator is a member of `open` until it is closed. */
   constructor(
     iterator: NativeIterator,
     stop: StopSignal,
     position: ScanPosition,
     limit: number,
     check: ReadCheck | undefined,
-    open: Set<LevelIterator>,
+    onClosed: (iterator: LevelIterator) => void,
   ) {
     this.#iterator = iterator
     this.#stop = stop
     this.#position = position
     this.#remaining = limit
     this.#check = check
-    this.#open = open.add(this)
+    this.#onClosed = onClosed
   }
 
   async next(itemsMax: number): Promise<EngineEntry[]> {
@@ -190,7 +232,7 @@ class LevelIterator implements EngineIterator {
   async close(): Promise<void> {
     this.#isClosed = true
     if (this.#reading !== undefined) await Promise.allSettled([this.#reading])
-    this.#open.delete(this)
+    this.#onClosed(this)
     await this.#iterator.close()
   }
 }

@@ -37,7 +37,7 @@ export class Manifest {
   logNumber = 0
   /** No table has a higher sequence number. */
   lastSequence = 0
-  readonly #path: string
+  #path: string
   readonly #tables = new Map<number, LiveTable>()
   #changed = new Set<number>()
   readonly #splitKeys: EngineKey[] = []
@@ -55,6 +55,12 @@ export class Manifest {
     })
     if (!/^MANIFEST-[0-9]+\n$/.test(current)) throw damaged('the file CURRENT does not name a MANIFEST')
     return new Manifest(path.join(directory, current.trimEnd()))
+  }
+
+  /** Continues with the MANIFEST that the engine has begun by opening again. The previous one must have been read. */
+  async follow(): Promise<void> {
+    this.#path = (await Manifest.find(path.dirname(this.#path))).#path
+    this.#end = 0
   }
 
   /** Reads new edits and returns the live tables by number. Rejects with DAMAGED. */

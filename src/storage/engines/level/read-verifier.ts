@@ -48,6 +48,8 @@ export class ReadVerifier {
   /** Sorted runs of disjoint tables, about one per level. */
   readonly #runs: Unverified[][] = []
   readonly #indexes = new Map<Unverified, TableIndex>()
+  /** Ranges with an excised block, in which a replica may still be running. */
+  readonly #fences = new Set<EngineRange>()
   #indexBytes = 0
   #releases = 0
 
@@ -70,10 +72,17 @@ export class ReadVerifier {
     return [...this.#pending.values()].map(({ table }) => table)
   }
 
-  /** Call it when a read or snapshot starts. Returns undefined once all tables are released. */
+  /** Call it when a read or snapshot starts. Returns undefined if there is nothing to check. */
   begin(): ReadCheck | undefined {
     const startedAt = this.#releases
-    return this.#pending.size === 0 ? undefined : (ranges) => this.#verify(ranges, startedAt)
+    return this.#pending.size + this.#fences.size === 0 ? undefined : (ranges) => this.#verify(ranges, startedAt)
+  }
+
+  /** Fails the reads of a range that start from now on, until `contained` resolves. */
+  async fence(range: EngineRange, contained: Promise<unknown>): Promise<void> {
+    this.#fences.add(range)
+    await contained
+    this.#fences.delete(range)
   }
 
   /** Records that the engine has deleted a table. Returns it if it is unverified and this was not yet known. */
@@ -99,6 +108,8 @@ export class ReadVerifier {
   async #verify(ranges: readonly EngineRange[], startedAt: number): Promise<void> {
     const touched = new Map<Unverified, Span[]>()
     for (const { start, end } of ranges) {
+      for (const fence of this.#fences)
+        if (fence.start < end && start < fence.end) throw new DataStoreError('DAMAGED', 'a corrupt block was excised')
       const span = { start: Buffer.from(start), end: Buffer.from(end) }
       for (const entry of this.#overlapping(span)) {
         if (entry.releasedAt <= startedAt) continue

@@ -7,6 +7,7 @@ import type { FileHandle } from 'node:fs/promises'
 import { engineError } from '../engine-error.ts'
 import {
   type BlockHandle,
+  contentOf,
   decodeFooter,
   decodeHandle,
   FOOTER_BYTES,
@@ -32,7 +33,7 @@ export type Defect =
 
 /** Called with the size of each read, which waits for the result. */
 export type Pace = (bytes: number) => Promise<void>
-/** Called in order for each data block with a valid checksum. Returns false if it is still unusable. */
+/** Called in order with the content of each data block that has a valid checksum. Returns false if it is still unusable. */
 export type VisitBlock = (block: Buffer) => boolean
 
 export interface CheckOptions {
@@ -82,6 +83,11 @@ export async function checkTable(
 
 function unusable(reason: string): Defect {
   return { kind: 'table', reason }
+}
+
+async function visited(visit: VisitBlock, bytes: Buffer, at: number, handle: BlockHandle): Promise<boolean> {
+  const content = await contentOf(bytes, at, handle)
+  return content !== undefined && visit(content)
 }
 
 class TableCheck {
@@ -142,7 +148,8 @@ class TableCheck {
       for (let i = first; i < next; i++) {
         const { handle, after, upTo } = index[i] as IndexEntry
         const at = handle.offset - start
-        const isUsable = isSound(bytes, at, handle) && visit?.(bytes.subarray(at, at + handle.bytes)) !== false
+        const isUsable =
+          isSound(bytes, at, handle) && (visit === undefined || (await visited(visit, bytes, at, handle)))
         if (!isUsable) this.#defects.push({ kind: 'block', handle, after, upTo })
       }
       first = next
@@ -150,10 +157,10 @@ class TableCheck {
     return this.#defects
   }
 
-  /** Undefined on a checksum mismatch. */
+  /** Returns the block's content, or undefined if it is corrupt. */
   async #readBlock(handle: BlockHandle): Promise<Buffer | undefined> {
     const bytes = await this.#read(handle.offset, handle.bytes + TRAILER_BYTES)
-    return isSound(bytes, 0, handle) ? bytes.subarray(0, handle.bytes) : undefined
+    return isSound(bytes, 0, handle) ? await contentOf(bytes, 0, handle) : undefined
   }
 
   async #read(offset: number, length: number): Promise<Buffer> {

@@ -1,5 +1,6 @@
 /** Translates the flaws of a table into the key ranges that are lost. */
 import type { Loss } from '../../integrity/scrubber.ts'
+import type { EngineRange } from '../../kv-store.ts'
 import { hasOwnKeys, userPart } from '../../layout.ts'
 import { type LiveTable, nameOf } from './manifest.ts'
 import { rangeBetween } from './stored-keys.ts'
@@ -23,6 +24,7 @@ interface Finding {
   readonly reason: string
   /** The flaw affects the data store's own records and cannot be excised. */
   readonly isOwn: boolean
+  readonly keys: EngineRange
   readonly loss: Loss | undefined
 }
 
@@ -39,5 +41,16 @@ export function describe(table: LiveTable, defect: Defect): Finding {
   const range = userPart(keys)
   // A corrupt filter may have hidden user keys. The data store's own records are read by scans, which ignore filters.
   const isOwn = hasOwnKeys(keys) && defect.kind !== 'filter'
-  return { reason, isOwn, loss: range === undefined ? undefined : { range, reason } }
+  return { reason, isOwn, keys, loss: range === undefined ? undefined : { range, reason } }
+}
+
+export function overlaps({ firstKey, lastKey }: LiveTable, ranges: readonly EngineRange[]): boolean {
+  const { start, end } = rangeBetween(firstKey, lastKey)
+  return ranges.some((range) => start < range.end && range.start < end)
+}
+
+/** The tables of `suspects` come first, and then the upper levels, which are small and are compacted most often. */
+export function searchOrder(tables: Iterable<LiveTable>, suspects: readonly EngineRange[]): LiveTable[] {
+  const byLevel = [...tables].sort((a, b) => (a.level ?? 0) - (b.level ?? 0))
+  return [...new Set([...byLevel.filter((table) => overlaps(table, suspects)), ...byLevel])]
 }

@@ -21,9 +21,8 @@ import { ReadVerifier } from './read-verifier.ts'
 import { RecordCheck } from './record-check.ts'
 import { ScrubSchedule } from './scrub-schedule.ts'
 import { checkAtStartup } from './startup-check.ts'
-import { rangeBetween } from './stored-keys.ts'
 import { checkTable, type Defect, type Pace, URGENT_STEP_BYTES } from './table-check.ts'
-import { COMPACTED, describe, limited, whole } from './table-findings.ts'
+import { COMPACTED, describe, limited, overlaps, searchOrder, whole } from './table-findings.ts'
 import { TableLinks } from './table-links.ts'
 
 export interface TableScrubberOptions {
@@ -69,6 +68,9 @@ export class TableScrubber implements Scrubber {
   #lateMs = 0
   #bytes = 0
   #findings = 0
+  #excisions = 0
+  /** For each table that `findCorruption` has repaired, the value of `excisions` afterwards. */
+  readonly #repairedAt = new Map<number, number>()
 
   constructor(options: TableScrubberOptions) {
     this.#options = options
@@ -76,7 +78,7 @@ export class TableScrubber implements Scrubber {
     this.#schedule = new ScrubSchedule(Math.floor(options.clock.wallMs()))
   }
 
-  /** Set by `prepare`, unless the engine is new. */
+  /** Set by `prepare`. */
   get verifier(): ReadVerifier | undefined {
     return this.#verifier
   }
@@ -87,6 +89,11 @@ export class TableScrubber implements Scrubber {
     return { bytes: this.#bytes, findings: this.#findings, unseen, tables: this.#tables.size }
   }
 
+  /** How often blocks have been excised since the start. */
+  get excisions(): number {
+    return this.#excisions
+  }
+
   /** Returns the previous list if the MANIFEST is unreadable, which scrubbing reports. */
   async listTables(): Promise<LiveTable[]> {
     return [...(await this.#readTables().catch(() => this.#tables)).values()]
@@ -94,15 +101,13 @@ export class TableScrubber implements Scrubber {
 
   async prepare(): Promise<void> {
     this.#verifier = undefined
-    if (!(await hasEngine(this.#options.directory))) return await this.#links.clear()
-    const unverified = await checkAtStartup({
-      ...this.#options,
-      links: this.#links,
-      pace: (bytes) => this.#pace(bytes, 0),
-      onFindings: (count) => {
-        this.#findings += count
-      },
-    })
+    const isNew = !(await hasEngine(this.#options.directory))
+    if (isNew) await this.#links.clear()
+    const onFindings = (count: number): void => {
+      this.#findings += count
+    }
+    const pace: Pace = (bytes) => this.#pace(bytes, 0)
+    const unverified = isNew ? [] : await checkAtStartup({ ...this.#options, links: this.#links, pace, onFindings })
     this.#verifier = new ReadVerifier(unverified, this.#links, ({ number }) => {
       this.#urgent.add(number)
       this.#wake?.()
@@ -150,6 +155,44 @@ export class TableScrubber implements Scrubber {
       if (existsSync(this.#fileOf(table))) await this.#links.remove(table)
   }
 
+  /**
+   * Searches at full speed for a corrupt table, while writes wait. Its loss is recorded outside the engine, which cannot
+   * flush. Returns the step that excises its blocks, or undefined if there is no such table or it cannot be repaired.
+   */
+  async findCorruption(suspects: readonly EngineRange[]): Promise<(() => Promise<void>) | undefined> {
+    const hooks = this.#hooks
+    if (hooks === undefined) return undefined
+    const reading = { pace: (bytes: number) => this.#pace(bytes, 0), stepBytes: URGENT_STEP_BYTES }
+    for (const table of searchOrder((await this.#readTables()).values(), suspects)) {
+      const defects = limited((await checkTable(this.#fileOf(table), table, reading)) ?? [])
+      if (defects.length === 0) continue
+      const findings = defects.map((defect) => describe(table, defect))
+      // A disk that drops the excision must not cause an endless loop.
+      if (findings.some(({ isOwn }) => isOwn) || this.#repairedAt.has(table.number)) return undefined
+      const repairs = findings.map(({ reason, keys, loss }) => {
+        this.#findings++
+        hooks.found(reason)
+        const contained = loss === undefined ? Promise.resolve() : hooks.record(loss)
+        return this.#verifier?.fence(keys, contained) ?? contained
+      })
+      this.#release(table, defects, repairs)
+      return async () => {
+        await this.#excise(table, defects, hooks)
+        this.#repairedAt.set(table.number, this.#excisions)
+      }
+    }
+    return undefined
+  }
+
+  /** Runs `open` for the closed engine, which replaces its MANIFEST. */
+  async followReopening(open: () => Promise<void>): Promise<void> {
+    await this.#readTables()
+    const reopening = this.#reading.then(open).then(() => this.#manifest?.follow())
+    this.#reading = reopening.catch(() => {})
+    await reopening
+    await this.#readTables()
+  }
+
   /** Serialises the incremental reads of the MANIFEST. */
   async #readTables(): Promise<ReadonlyMap<number, LiveTable>> {
     const reading = this.#reading.then(async () => {
@@ -195,12 +238,8 @@ export class TableScrubber implements Scrubber {
   }
 
   #markExamined(): void {
-    for (const range of this.#examined) {
-      for (const { number, firstKey, lastKey } of this.#tables.values()) {
-        const has = rangeBetween(firstKey, lastKey)
-        if (has.start < range.end && range.start < has.end) this.#urgent.add(number)
-      }
-    }
+    if (this.#examined.length === 0) return
+    for (const table of this.#tables.values()) if (overlaps(table, this.#examined)) this.#urgent.add(table.number)
     this.#examined = []
   }
 
@@ -226,7 +265,11 @@ export class TableScrubber implements Scrubber {
       isUrgent || !this.#schedule.isChecked(table.number) ? new RecordCheck(hooks.allowsUnchecksummed) : undefined
     const weight = records === undefined ? 1 : RECORDS_WEIGHT
     const pace: Pace = (bytes) => this.#pace(bytes, isUrgent ? 0 : weight)
+    const startedAt = this.#excisions
+    const isRepaired = (): boolean => (this.#repairedAt.get(table.number) ?? 0) > startedAt
     const defects = await checkTable(this.#fileOf(table), table, { pace, visit: records?.visit })
+    // The findings may be outdated. The table stays due.
+    if (isRepaired()) return
     // The engine deletes an obsolete table after recording that in the MANIFEST.
     if (defects?.length !== 0 && !(await this.#readTables()).has(table.number)) {
       if (defects !== undefined) this.#foundCompacted(table, hooks)
@@ -234,7 +277,7 @@ export class TableScrubber implements Scrubber {
     }
     this.#schedule.recordCheck(table.number, this.#options.clock.nowMs())
     this.#urgent.delete(table.number)
-    this.#found(table, limited(defects ?? [whole('is missing')]), hooks)
+    this.#found(table, limited(defects ?? [whole('is missing')]), hooks, isRepaired)
     for (const keys of records?.suspects ?? []) await this.#suspect(keys, table, hooks)
   }
 
@@ -267,7 +310,7 @@ export class TableScrubber implements Scrubber {
     this.#track(hooks.settleRecord(keys.start, reason))
   }
 
-  #found(table: LiveTable, defects: readonly Defect[], hooks: ScrubberHooks): void {
+  #found(table: LiveTable, defects: readonly Defect[], hooks: ScrubberHooks, isRepaired: () => boolean): void {
     const repairs = defects.map((defect) => {
       const { isOwn, reason, loss } = describe(table, defect)
       this.#findings++
@@ -277,15 +320,16 @@ export class TableScrubber implements Scrubber {
           : reason,
       )
       const settled = loss === undefined ? Promise.resolve() : hooks.settle(loss)
-      return isOwn ? settled : settled.then(() => this.#excise(table, defect, hooks))
+      return isOwn ? settled : settled.then(() => (isRepaired() ? undefined : this.#excise(table, [defect], hooks)))
     })
     this.#release(table, defects, repairs)
   }
 
-  async #excise(table: LiveTable, defect: Defect, hooks: ScrubberHooks): Promise<void> {
+  async #excise(table: LiveTable, defects: readonly Defect[], hooks: ScrubberHooks): Promise<void> {
     if (this.#stopped) throw new DataStoreError('CLOSED', 'the data store is closing')
-    if ((await this.#readTables()).has(table.number)) await exciseBlocks(this.#fileOf(table), table, [defect])
+    if ((await this.#readTables()).has(table.number)) await exciseBlocks(this.#fileOf(table), table, defects)
     else this.#foundCompacted(table, hooks)
+    this.#excisions++
   }
 
   /**

@@ -7,7 +7,9 @@ import { assert, present } from '../../../base/index.ts'
 import { DataStoreError, type DataStoreErrorCode } from '../../data-store.ts'
 import type { EngineKey, EngineRange } from '../../kv-store.ts'
 import { engineError } from '../engine-error.ts'
+import { Lanes } from '../lanes.ts'
 import type { Coordinator, LocalCoordinator } from './coordinator.ts'
+import type { Suspendable } from './level-handle.ts'
 import type { PreImages } from './undo/pre-images.ts'
 
 /** The worker's end. Its port must be transferred. */
@@ -23,21 +25,31 @@ const KEY_SEPARATOR = '\uffff'
 type Request =
   /** The response grants the turn, which lasts until `written`. */
   | { readonly kind: 'write'; readonly keys: string }
+  | { readonly kind: 'recover'; readonly suspects: readonly EngineRange[] }
   | { readonly kind: 'retain'; readonly ranges: readonly EngineRange[] }
   | { readonly kind: 'get'; readonly keys: readonly EngineKey[] }
   | { readonly kind: 'scan'; readonly range: EngineRange; readonly reverse: boolean; readonly itemsMax: number }
 
-type Notice = { readonly kind: 'written' } | { readonly kind: 'release' }
+/** After `attached`, the worker has a handle, and confirms each `suspend` with `suspended`. */
+type Notice =
+  | { readonly kind: 'written' }
+  | { readonly kind: 'release' }
+  | { readonly kind: 'attached' }
+  | { readonly kind: 'suspended' }
+
+type Command = { readonly command: keyof Suspendable }
 
 type Response = { readonly result: unknown } | { readonly code: DataStoreErrorCode; readonly message: string }
 
 /** The main thread's end. */
-export class LinkServer {
+export class LinkServer implements Suspendable {
   readonly link: WorkerLink
   readonly #coordinator: LocalCoordinator
   readonly #port: MessagePort
   #preImages: PreImages | undefined
   #endTurn: (() => void) | undefined
+  #recovery: Promise<boolean> | undefined
+  #onSuspended: (() => void) | undefined
   #isClosed = false
 
   constructor(coordinator: LocalCoordinator) {
@@ -54,13 +66,38 @@ export class LinkServer {
     this.#isClosed = true
     this.#port.close()
     this.#coordinator.gate.workerReads.delete(this.link.reads)
-    this.#endTurn?.()
+    this.#coordinator.workerHandles.delete(this)
+    this.#onSuspended?.()
+    // A recovery runs in the worker's turn, and must keep other writers out until it ends.
+    if (this.#recovery === undefined) this.#endTurn?.()
+    else void Promise.allSettled([this.#recovery]).then(this.#endTurn)
     this.#preImages?.release()
+  }
+
+  suspend(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#onSuspended = resolve
+      this.#command('suspend')
+    })
+  }
+
+  async resume(): Promise<void> {
+    this.#command('resume')
+  }
+
+  abandon(): void {
+    this.#command('abandon')
+  }
+
+  #command(command: Command['command']): void {
+    this.#port.postMessage({ command } satisfies Command)
   }
 
   #receive(message: Request | Notice): void {
     if (message.kind === 'written') this.#endTurn?.()
     else if (message.kind === 'release') this.#preImages?.release()
+    else if (message.kind === 'attached') this.#coordinator.workerHandles.add(this)
+    else if (message.kind === 'suspended') this.#onSuspended?.()
     else
       this.#serve(message).then(
         (result) => this.#port.postMessage({ result } satisfies Response),
@@ -75,6 +112,9 @@ export class LinkServer {
     switch (request.kind) {
       case 'write':
         return await this.#grantTurn(request.keys)
+      case 'recover':
+        this.#recovery = this.#coordinator.recover(request.suspects)
+        return await this.#recovery
       case 'retain':
         // A worker has no overlay to hide a running write, so its snapshot starts between two writes.
         return await this.#coordinator.gate.run(async () => {
@@ -108,11 +148,49 @@ export class LinkServer {
 /** The coordinator as seen from a worker task, which sends one request at a time. */
 export class RemoteCoordinator implements Coordinator {
   readonly #link: WorkerLink
+  readonly #commands = new Lanes(1)
+  #handle: Suspendable | undefined
   #onResponse: ((response: Response) => void) | undefined
 
   constructor(link: WorkerLink) {
     this.#link = link
-    link.port.on('message', (response: Response) => this.#onResponse?.(response))
+    link.port.on('message', (message: Response | Command) => {
+      if ('command' in message) void this.#commands.run(() => this.#obey(message))
+      else this.#onResponse?.(message)
+    })
+  }
+
+  /** Opens the worker's handle within a turn, because the database is reopened only within one. */
+  async attach<Handle extends Suspendable>(open: () => Promise<Handle>): Promise<Handle> {
+    let handle: Handle | undefined
+    await this.write([], async () => {
+      handle = await open()
+      this.#handle = handle
+      this.#notify({ kind: 'attached' })
+    })
+    return present(handle, 'the handle that was opened')
+  }
+
+  /** Runs `close` between two commands, and ignores later ones. */
+  detach(close: () => Promise<void>): Promise<void> {
+    return this.#commands.run(() => {
+      this.#handle = undefined
+      return close()
+    })
+  }
+
+  async #obey({ command }: Command): Promise<void> {
+    try {
+      await this.#handle?.[command]()
+    } catch {
+      // The task fails at its next call.
+      this.#handle?.abandon()
+    }
+    if (command === 'suspend') this.#notify({ kind: 'suspended' })
+  }
+
+  recover(suspects: readonly EngineRange[]): Promise<boolean> {
+    return this.#call({ kind: 'recover', suspects })
   }
 
   beginRead(): () => void {

@@ -10,6 +10,7 @@
  */
 import { promises as fs } from 'node:fs'
 import path from 'node:path'
+import { DataStoreError } from '../../data-store.ts'
 import { syncDirectoryAsync } from '../../files/index.ts'
 import { DELETION, encodeVarint } from './block.ts'
 import { encodeRecord, paddingAfter, readRecords } from './record-file.ts'
@@ -18,11 +19,33 @@ import type { KeyVersion } from './version-scan.ts'
 const PUT = 1
 const SEQUENCE_BYTES = 8
 const DRAFT_FILE = 'log.draft'
+const STEP_BYTES = 1024 * 1024
 
 /** In ascending order. */
 export async function logNumbers(directory: string): Promise<number[]> {
   const names = (await fs.readdir(directory)).filter((name) => /^[0-9]+\.log$/.test(name))
   return names.map((name) => Number.parseInt(name, 10)).sort((a, b) => a - b)
+}
+
+/** Rejects with DAMAGED unless the logs of a database that was closed in good order consist of valid records. */
+export async function verifyLogs(directory: string): Promise<void> {
+  for (const number of await logNumbers(directory)) {
+    const file = await fs.open(fileOf(directory, number), 'r')
+    try {
+      for (let [start, stepBytes, isLast] = [0, STEP_BYTES, false]; !isLast; ) {
+        const { buffer, bytesRead } = await file.read(Buffer.allocUnsafeSlow(stepBytes), 0, stepBytes, start)
+        isLast = bytesRead < stepBytes
+        const { end, damage } = readRecords(buffer.subarray(0, bytesRead), start, isLast)
+        if (damage !== undefined || (isLast && end < start + bytesRead))
+          throw new DataStoreError('DAMAGED', `in the engine's log ${number}, ${damage ?? 'a record is incomplete'}`)
+        // The next record is larger than the read size.
+        if (end === start) stepBytes *= 2
+        start = end
+      }
+    } finally {
+      await file.close()
+    }
+  }
 }
 
 /**
@@ -35,7 +58,7 @@ export async function prependToLog(
   number: number,
   versions: AsyncIterable<KeyVersion>,
 ): Promise<number> {
-  const file = path.join(directory, `${String(number).padStart(6, '0')}.log`)
+  const file = fileOf(directory, number)
   const draft = path.join(directory, DRAFT_FILE)
   const log = await fs.readFile(file).catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return Buffer.alloc(0)
@@ -60,6 +83,10 @@ export async function prependToLog(
   } finally {
     await fs.rm(draft, { force: true })
   }
+}
+
+function fileOf(directory: string, number: number): string {
+  return path.join(directory, `${String(number).padStart(6, '0')}.log`)
 }
 
 function sequenceOf(batch: Uint8Array): string {

@@ -5,10 +5,12 @@
 import assert from 'node:assert/strict'
 import path from 'node:path'
 import type { TestContext } from 'node:test'
-import { ENGINE_DIRECTORIES, tableBytesFor } from '../../../../src/storage/index.ts'
+import { present } from '../../../../src/base/index.ts'
+import { type Compression, type DataEngine, ENGINE_DIRECTORIES, tableBytesFor } from '../../../../src/storage/index.ts'
 import { ManifestHistory } from '../../../../tools/dev/cluster/manifest-history.ts'
 import { scaled } from '../../../support/scale.ts'
 import { TEST_SEED } from '../../../support/seed.ts'
+import { compressionOf, countBlocks } from '../compression.ts'
 import { temporaryDirectory } from '../support.ts'
 import { StressRun } from './stress-run.ts'
 
@@ -21,13 +23,28 @@ const ENGINES = {
   rocksdb: { kind: 'rocksdb' },
 } as const
 
-/** Each engine has its own test file, because one takes several minutes at full scale. */
-export async function checkEngine(t: TestContext, kind: keyof typeof ENGINES): Promise<void> {
+/**
+ * Each engine has its own test file, because one takes several minutes at full scale. LevelDB uses the `compressions` in
+ * turn, one each time that it opens.
+ */
+export async function checkEngine(
+  t: TestContext,
+  kind: keyof typeof ENGINES,
+  compressions: readonly Compression[] = ['none'],
+): Promise<void> {
   const engine = ENGINES[kind]
   t.diagnostic(`replay: TEST_SEED=${TEST_SEED} TEST_SCALE=${scaled(1)} npm run test:slow -- data-store/stress`)
   const directory = temporaryDirectory()
   const history = new ManifestHistory(path.join(directory, ENGINE_DIRECTORIES[engine.kind]))
-  await new StressRun({ ...engine, directory }, TEST_SEED).run(scaled(ROUNDS))
+  const settings = await Promise.all(compressions.map(compressionOf))
+  let compressedBlocks = 0
+  const engineOf = (round: number): DataEngine => {
+    if (engine.kind === 'rocksdb') return { ...engine, directory }
+    if (round > 0) compressedBlocks += countBlocks(directory).snappy
+    return { ...engine, directory, compression: present(settings[round % settings.length], 'a setting') }
+  }
+  await new StressRun(engineOf, TEST_SEED).run(scaled(ROUNDS))
+  assert.equal(compressedBlocks > 0, compressions.includes('snappy'))
   const { compactions, deepestLevel, splitKeys } = history.finish()
   t.diagnostic(`${compactions} compactions, down to level ${deepestLevel}`)
   assert(compactions >= scaled(ROUNDS), `only ${compactions} compactions ran`)

@@ -40,7 +40,7 @@ interface Export {
 }
 
 export class StressRun {
-  readonly #engine: DataEngine
+  readonly #engineOf: (round: number) => DataEngine
   readonly #random: SeededRandom
   readonly #inputs: Inputs
   readonly #model = new Map<string, Uint8Array>()
@@ -77,8 +77,8 @@ export class StressRun {
     [4, () => this.#checkEveryKey()],
   ]
 
-  constructor(engine: DataEngine, seed: number) {
-    this.#engine = engine
+  constructor(engineOf: (round: number) => DataEngine, seed: number) {
+    this.#engineOf = engineOf
     this.#random = new SeededRandom(seed)
     this.#inputs = new Inputs(this.#random)
   }
@@ -86,7 +86,7 @@ export class StressRun {
   /** Each round opens and closes the store. */
   async run(rounds: number): Promise<void> {
     for (let round = 0; round <= rounds; round++) {
-      this.#opened = await openStore(this.#engine, OVERLAY_BYTES)
+      this.#opened = await openStore(this.#engineOf(round), OVERLAY_BYTES)
       try {
         await this.#checkEverything()
         if (round < rounds) await this.#round()

@@ -1,0 +1,37 @@
+/**
+ * The default of `storage.compression`, which a cluster records when it is bootstrapped. An upgraded cluster has no such
+ * record, so its stores can still be downgraded. An empty store learns the record only after it has joined.
+ */
+import { COMPRESSION_SETTING } from '../machine/index.ts'
+import type { Compression } from '../storage/index.ts'
+import type { SettingsCache } from '../store/index.ts'
+import type { Resources } from './node-resources.ts'
+
+const NEW_CLUSTER_COMPRESSION: Compression = 'none'
+const RETRY_MS = 10_000
+
+/** The cluster settings that a store with this `storage.compression` proposes for a new cluster. */
+export function foundingSettings(compression: Compression = NEW_CLUSTER_COMPRESSION): [string, string][] {
+  return compression === 'none' ? [] : [[COMPRESSION_SETTING, compression]]
+}
+
+/** Enables compression once the cluster settings show that it is the default. */
+export function followClusterCompression(
+  { options, storage, closers, fail }: Resources,
+  settings: SettingsCache,
+): void {
+  const compression = storage.engine.kind === 'classic-level' ? storage.engine.compression : undefined
+  if (compression === undefined) return
+  let enabling: Promise<void> | undefined
+  const enable = async (): Promise<void> => {
+    if (closers.isClosing || (await compression.enableByDefault())) return
+    options.logger.log('warn', 'the directory could not be marked for compression, so its tables stay uncompressed')
+    options.clock.after(RETRY_MS, () => {
+      enabling = enable().catch(fail)
+    })
+  }
+  settings.follow((config) => {
+    if (config.settings.get(COMPRESSION_SETTING) === 'snappy') enabling ??= enable().catch(fail)
+  })
+  closers.add(async () => await enabling)
+}

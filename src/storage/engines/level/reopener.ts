@@ -1,0 +1,69 @@
+/**
+ * Closes LevelDB and opens it again while the store runs. Reads and writes wait meanwhile. There are two reasons:
+ *
+ * - LevelDB reads its compression option only when it opens.
+ * - A compaction that cannot decode a block fails, and LevelDB then rejects every write until it is opened again. The
+ *   block is excised first, or the next compaction would fail too.
+ */
+import { DataStoreError } from '../../data-store.ts'
+import { type Ownership, syncDirectoryAsync } from '../../files/index.ts'
+import type { EngineRange } from '../../kv-store.ts'
+import type { LevelKvStore } from './level-kv-store.ts'
+import type { TableScrubber } from './table-scrubber.ts'
+import { markChecked } from './version-repair.ts'
+import { verifyLogs } from './write-ahead-log.ts'
+
+export interface ReopenerOptions {
+  /** The engine's own directory. */
+  readonly directory: string
+  readonly engine: LevelKvStore
+  readonly scrubber: TableScrubber
+  readonly ownership: Ownership | undefined
+}
+
+export class Reopener {
+  readonly #options: ReopenerOptions
+  /** The scrubber's count when the engine last opened. */
+  #excisions = 0
+
+  constructor(options: ReopenerOptions) {
+    this.#options = options
+  }
+
+  /** Makes the engine compress its new tables. After a failure, the engine is unusable. */
+  enableCompression(): Promise<void> {
+    const { engine } = this.#options
+    return engine.exclusively(() => {
+      engine.compression = 'snappy'
+      return this.#reopen(async () => {})
+    })
+  }
+
+  /** See `Coordinator.recover`. */
+  async recover(suspects: readonly EngineRange[]): Promise<boolean> {
+    const { scrubber } = this.#options
+    // The scrubber may have excised the block after the engine met it. If not, the engine fails once more.
+    const excise = scrubber.excisions > this.#excisions ? async () => {} : await scrubber.findCorruption(suspects)
+    if (excise === undefined) return false
+    await this.#reopen(excise)
+    return true
+  }
+
+  #reopen(whileClosed: () => Promise<void>): Promise<void> {
+    const { directory, engine, scrubber, ownership } = this.#options
+    return engine.reopen(async (open) => {
+      const loss = await ownership?.check()
+      if (loss !== undefined) throw new DataStoreError('IO_ERROR', loss.message, { cause: loss })
+      // LevelDB skips a corrupt part of its log, and only a start compares the batch sequences.
+      await verifyLogs(directory)
+      await whileClosed()
+      this.#excisions = scrubber.excisions
+      await scrubber.followReopening(async () => {
+        await open()
+        // LevelDB does not sync the new CURRENT.
+        await syncDirectoryAsync(directory)
+      })
+      await markChecked(directory)
+    })
+  }
+}

@@ -1,0 +1,91 @@
+/** An upgraded cluster stays uncompressed, and earlier releases leave a compressed directory untouched. */
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import fs from 'node:fs'
+import path from 'node:path'
+import { test } from 'node:test'
+import { openStore } from '../../src/index.ts'
+import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
+import { poll } from '../../tools/dev/cluster/poll.ts'
+import { freePort } from '../../tools/dev/cluster/ports.ts'
+import { isMarkedCompressed, newDirectory } from '../server/directory/support.ts'
+import { countBlocks } from '../storage/data-store/compression.ts'
+import { EarlierBuild, RELEASES, reasonToSkip } from '../support/earlier-build.ts'
+import { withCluster } from '../support/process-cluster.ts'
+
+const VALUE = 'compressible '.repeat(100)
+
+function filesOf(dir: string): Map<string, Buffer> {
+  const names = fs.readdirSync(dir, { recursive: true, encoding: 'utf8' }).map((name) => path.join(dir, name))
+  return new Map(names.filter((name) => fs.statSync(name).isFile()).map((name) => [name, fs.readFileSync(name)]))
+}
+
+for (const [release, commit] of Object.entries(RELEASES)) {
+  test(`${release} refuses a directory that was compressed, and changes no file`, {
+    skip: reasonToSkip(commit),
+  }, async (t) => {
+    const build = new EarlierBuild(commit)
+    t.after(() => build.remove())
+    const dir = newDirectory()
+    for (const compression of ['snappy', 'snappy', 'none'] as const) {
+      await using db = await openStore(dir, { compression })
+      await db.put(compression, VALUE)
+    }
+    assert(countBlocks(dir).snappy > 0)
+    const before = filesOf(dir)
+    const library = JSON.stringify(path.join(...build.cli(), '../../src/index.js'))
+    const script = `const { openStore } = await import(${library})
+      await openStore(${JSON.stringify(dir)}).then((db) => db.close(), (error) => console.log(error.code))`
+    const { stdout } = spawnSync(process.execPath, ['--input-type=module', '-e', script], { encoding: 'utf8' })
+    assert.equal(stdout.trim(), 'UNSUPPORTED_VERSION')
+    assert.deepEqual(filesOf(dir), before)
+  })
+}
+
+const skip = reasonToSkip(RELEASES['0.5.0'])
+
+test('a directory of openStore from 0.5.0 stays uncompressed, and that release opens it again', { skip }, async (t) => {
+  const build = new EarlierBuild(RELEASES['0.5.0'])
+  t.after(() => build.remove())
+  const earlier = await build.import<{ openStore: typeof openStore }>('src/index.js')
+  const dir = newDirectory()
+  for (const [i, open] of [earlier.openStore, openStore, openStore, earlier.openStore].entries()) {
+    await using db = await open(dir)
+    await db.put(`key/${i}`, VALUE)
+    assert.equal(await db.count({ prefix: 'key/' }), i + 1)
+  }
+  assert.equal(countBlocks(dir).snappy, 0)
+})
+
+test('every store of a cluster from 0.5.0 can be downgraded, also one that was added later', { skip }, async (t) => {
+  const build = new EarlierBuild(RELEASES['0.5.0'])
+  t.after(() => build.remove())
+  let isUpgraded = false
+  const commandOf = (_: string, file: string) => (isUpgraded ? undefined : build.command(file))
+  await withCluster({ broker: ANY_BROKER, shards: 1, commandOf }, async (cluster) => {
+    const initial = ['s1', 's2', 's3']
+    const restart = async (ids: readonly string[]): Promise<void> => {
+      for (const id of ids) {
+        await cluster.stop(id)
+        await cluster.restart(id)
+      }
+    }
+    assert.equal((await cluster.http('s1', { method: 'PUT', path: '/kv/key', body: VALUE })).status, 204)
+    isUpgraded = true
+    await restart(initial)
+    const [added, address] = [`${cluster.directory('s1')}-added`, `127.0.0.1:${await freePort()}`]
+    const runAddedStore = async (): Promise<void> => {
+      const settings = { FLOTILLA_STORE__ID: 's4', FLOTILLA_STORE__DIR: added, FLOTILLA_GATEWAY__LISTEN: address }
+      const store = cluster.startTwin('s1', settings)
+      await poll('the added store is ready', 60_000, async () => (await fetch(`http://${address}/readyz`)).ok)
+      assert.equal(await (await fetch(`http://${address}/kv/key`)).text(), VALUE)
+      store.signal('SIGTERM')
+      assert.equal((await store.ended(30_000)).code, 0)
+    }
+    await runAddedStore()
+    assert.deepEqual([...initial.map((id) => cluster.directory(id)), added].filter(isMarkedCompressed), [])
+    isUpgraded = false
+    await restart(initial)
+    await runAddedStore()
+  })
+})

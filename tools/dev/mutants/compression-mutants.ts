@@ -1,0 +1,103 @@
+/** Mutants of the rules for compressed tables: their mark in the directory, and the recovery from corrupt blocks. */
+import type { Mutant } from './mutant.ts'
+
+const LEVEL = 'src/storage/engines/level'
+
+export const COMPRESSION_MUTANTS: readonly Mutant[] = [
+  {
+    id: 'compress an unmarked directory',
+    area: 'compression',
+    file: 'src/storage/directory/table-compression.ts',
+    before: "if (configured === 'snappy') await directory.markCompressed()",
+    after: '',
+    breaks: 'earlier releases refuse a directory that may hold compressed tables',
+  },
+  {
+    id: 'compress although the mark failed',
+    area: 'compression',
+    file: 'src/storage/directory/table-compression.ts',
+    before: 'if (isMarked) await',
+    after: 'await',
+    breaks: 'earlier releases refuse a directory that may hold compressed tables',
+  },
+  {
+    id: 'drop the compression mark at a restart',
+    area: 'compression',
+    file: 'src/storage/directory/data-directory.ts',
+    before: 'incarnation, isCompressed, ...',
+    after: 'incarnation, ...',
+    breaks: 'the mark is permanent',
+  },
+  {
+    id: 'compress in every cluster',
+    area: 'compression',
+    file: 'src/server/cluster-compression.ts',
+    before: "config.settings.get(COMPRESSION_SETTING) === 'snappy'",
+    after: 'config.version > 0',
+    breaks: 'the stores of an upgraded cluster stay uncompressed',
+  },
+  {
+    id: 'record compression in an upgraded cluster',
+    area: 'compression',
+    file: 'src/machine/placement/identity.ts',
+    before: 'isBootstrapped(map) ? [] : foundingSettings',
+    after: 'foundingSettings',
+    breaks: 'the stores of an upgraded cluster stay uncompressed',
+  },
+  {
+    id: 'cache decompressed blocks',
+    area: 'reopening',
+    file: 'src/storage/open-data-store.ts',
+    before: 'cacheBytes: 0,',
+    after: 'cacheBytes: 1 << 26,',
+    breaks: 'an excised block is gone for every reader',
+  },
+  {
+    id: 'repeat a write after any error',
+    area: 'reopening',
+    file: `${LEVEL}/level-kv-store.ts`,
+    before: "error.code === 'LEVEL_CORRUPTION'",
+    after: 'error.code !== undefined',
+    breaks: 'a write with an unknown outcome is never repeated',
+  },
+  {
+    id: 'reopen with a corrupt write-ahead log',
+    area: 'reopening',
+    file: `${LEVEL}/reopener.ts`,
+    before: 'await verifyLogs(directory)',
+    after: '',
+    breaks: 'no batch is lost silently',
+  },
+  {
+    id: 'reopen while a worker has the database open',
+    area: 'reopening',
+    file: `${LEVEL}/level-kv-store.ts`,
+    before: 'await Promise.all(workers.map((worker) => worker.suspend()))',
+    after: '',
+    breaks: 'the database is closed in every thread',
+  },
+  {
+    id: 'excise without recording the loss',
+    area: 'reopening',
+    file: 'src/storage/integrity/losses.ts',
+    before: 'this.#options.corruption.add([loss])',
+    after: '',
+    breaks: 'a loss is durable before its block is excised',
+  },
+  {
+    id: 'read an excised range',
+    area: 'reopening',
+    file: `${LEVEL}/read-verifier.ts`,
+    before: 'this.#fences.add(range)',
+    after: '',
+    breaks: 'a replica that cannot stop yet reads nothing from an excised block',
+  },
+  {
+    id: 'excise own records while running',
+    area: 'reopening',
+    file: `${LEVEL}/table-scrubber.ts`,
+    before: 'findings.some(({ isOwn }) => isOwn) || ',
+    after: '',
+    breaks: 'older versions of state records never resurface',
+  },
+]
