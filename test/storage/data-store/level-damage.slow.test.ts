@@ -402,7 +402,7 @@ for (const name of ['none', 'snappy']) {
       await poll('everything was looked at', 30_000, async () => ended.hasFinished)
       assert.deepEqual(store.damaged(), [], what)
       assert.notDeepEqual(ended.reasons, [], what)
-      assert.ok(ended.groups.has(3) && !ended.groups.has(1), `a table that ${what} ended ${[...ended.groups].join()}`)
+      assert.ok(ended.groups.has(3) && !ended.groups.has(1), `a table that ${what} ended ${[...ended.groups].join()}: ${ended.reasons}`)
       for (const group of GROUPS) {
         if (ended.groups.has(group)) {
           // As when it is rebuilt.
