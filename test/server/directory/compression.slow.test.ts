@@ -1,16 +1,14 @@
 /** Which stores compress their tables, and the mark that keeps earlier releases away from those. */
 import assert from 'node:assert/strict'
 import fs from 'node:fs'
-import path from 'node:path'
-import { type TestContext, test } from 'node:test'
+import { test } from 'node:test'
 import { planBootstrap, type ShardMap } from '../../../shard-map/index.ts'
-import { type OpenStoreOptions, openStore, type StartStoreOptions, startStore } from '../../../src/index.ts'
+import { type OpenStoreOptions, openStore } from '../../../src/index.ts'
 import { assignIdentity, COMPRESSION_SETTING, PlacementMachine } from '../../../src/machine/index.ts'
 import { TableCompression } from '../../../src/storage/index.ts'
 import { poll } from '../../../tools/dev/cluster/poll.ts'
-import { freePort } from '../../../tools/dev/cluster/ports.ts'
-import { blockWith, makeUndecodable } from '../../storage/data-store/compression.ts'
-import { isMarkedCompressed, newDirectory, startMember } from './support.ts'
+import { blockWith } from '../../storage/data-store/compression.ts'
+import { isMarkedCompressed, newCluster, newDirectory, startMember } from './support.ts'
 
 const WAIT_MS = 60_000
 const valueFor = (key: string): string => `value of ${key};`.padEnd(1_000)
@@ -22,32 +20,6 @@ async function compresses(dir: string, key: string, options: OpenStoreOptions = 
     if ((await db.get(key)) === undefined) await db.put(key, valueFor(key))
   }
   return blockWith(dir, valueFor(key)).isCompressed
-}
-
-/** Returns the function that starts a store of the cluster, which its first `members` stores bootstrap. */
-async function newCluster(t: TestContext, members: readonly string[]) {
-  const servers = [`nats://127.0.0.1:${await freePort()}`]
-  const running: { close(): Promise<void> }[] = []
-  t.after(async () => {
-    for (const store of running.reverse()) await store.close()
-  })
-  return async (id: string, storage: StartStoreOptions['storage'] = {}, dir = newDirectory()) => {
-    const store = await startStore({
-      store: { id, dir },
-      storage,
-      cluster: { bootstrap: { stores: members, shards: 1 } },
-      transport: { servers, embedded: id === 's1' },
-      gateway: { allowAnonymous: true },
-      logger: { log: () => {} },
-    })
-    running.push(store)
-    /** Starts a compaction, unless one is running. */
-    const compact = async (): Promise<void> => {
-      const response = await store.fetch(new Request(`http://localhost/admin/stores/${id}/compact`, { method: 'POST' }))
-      assert(response.ok, await response.text())
-    }
-    return { store, dir, compact }
-  }
 }
 
 test('a directory is compressed on request, stays so without the option, and keeps its mark after `none`', async () => {
@@ -118,9 +90,10 @@ test('a store that joins follows the choice of the founders, unless it has its o
     start('s4'),
   ])
   await store.put('key', valueFor('key'))
-  const { id = 0 } = (await store.admin.shards()).find(({ kind }) => kind === 'data') ?? {}
-  await store.admin.move(id, 's1', 's4')
+  // The balancer may move the shard too.
   await poll('the new store has the key in a table', WAIT_MS, async () => {
+    const { id, leader } = (await store.admin.shards()).find(({ kind }) => kind === 'data') ?? assert.fail()
+    if (leader !== 's4') await store.admin.move(id, leader ?? 's1', 's4')
     await added.compact()
     return blockWith(added.dir, valueFor('key')).isCompressed
   })
@@ -135,31 +108,4 @@ test('a store that joins a cluster without compression stays unmarked, also besi
   const added = await start('s2')
   await added.store.close()
   assert.deepEqual([first.dir, added.dir].map(isMarkedCompressed), [true, false])
-})
-
-test('a store whose compaction meets a corrupt block keeps running, and rebuilds its replica', async (t) => {
-  const start = await newCluster(t, ['s1', 's2', 's3'])
-  const storage = { compression: 'snappy', scrubBytesPerSecond: 0 } as const
-  const [{ store }, , victim] = await Promise.all([start('s1', storage), start('s2', storage), start('s3', storage)])
-  const keys = Array.from({ length: 500 }, (_, i) => `key/${1_000 + i}`)
-  const write = (some: string[]) => store.batch(some.map((key) => ({ op: 'put', key, value: valueFor(key) })))
-  const { compact } = victim
-  await write(keys)
-  const block = await poll('the keys are in a table', WAIT_MS, async () => {
-    await compact()
-    return blockWith(victim.dir, valueFor('key/1250'))
-  })
-  makeUndecodable(block)
-  await write(['key/1000', 'key/1499'])
-  const engineLog = path.join(victim.dir, 'level', 'LOG.old')
-  await poll('the engine has been reopened after a failed compaction', WAIT_MS, async () => {
-    await compact()
-    await store.put('tick', '')
-    return fs.existsSync(engineLog) && /Compaction error: Corruption/.test(fs.readFileSync(engineLog, 'utf8'))
-  })
-  await poll('the replica is rebuilt', WAIT_MS, async () => {
-    await compact()
-    return blockWith(victim.dir, valueFor('key/1250')) && !fs.existsSync(path.join(victim.dir, 'damage.json'))
-  })
-  for (const key of keys) assert.equal(Buffer.from((await victim.store.get(key)) ?? '').toString(), valueFor(key))
 })

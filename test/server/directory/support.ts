@@ -40,6 +40,32 @@ export async function startMember(dir: string, storage: StartStoreOptions['stora
   })
 }
 
+/** Returns the function that starts a store of the cluster, which its first `members` stores bootstrap. */
+export async function newCluster(t: TestContext, members: readonly string[]) {
+  const servers = [`nats://127.0.0.1:${await freePort()}`]
+  const running: { close(): Promise<void> }[] = []
+  t.after(async () => {
+    for (const store of running.reverse()) await store.close()
+  })
+  return async (id: string, storage: StartStoreOptions['storage'] = {}, dir = newDirectory()) => {
+    const store = await startStore({
+      store: { id, dir },
+      storage,
+      cluster: { bootstrap: { stores: members, shards: 1 } },
+      transport: { servers, embedded: id === 's1' },
+      gateway: { allowAnonymous: true },
+      logger: { log: () => {} },
+    })
+    running.push(store)
+    /** Starts a compaction, unless one is running. */
+    const compact = async (): Promise<void> => {
+      const response = await store.fetch(new Request(`http://localhost/admin/stores/${id}/compact`, { method: 'POST' }))
+      assert(response.ok, await response.text())
+    }
+    return { store, dir, compact }
+  }
+}
+
 /** Starts `owner-process.ts`. `library` is the entry file of another release. */
 export function startOwner(
   t: TestContext,

@@ -367,8 +367,10 @@ const LARGE_KEYS = 200
 /** Requests an urgent, unpaced scrub. */
 const ALL: KeyRange = { start: '', end: undefined }
 
+/** Even compressed, these fill several tables. */
 function largeValue(group: number, i: number): Buffer {
-  return Buffer.alloc(40_000, createHash('shake256', { outputLength: 3_000 }).update(`${group} ${i}`).digest())
+  const noise = createHash('shake256', { outputLength: 2_500 }).update(`${group} ${i}`).digest('base64')
+  return Buffer.alloc(40_000, `${group} ${i} ${noise}`)
 }
 
 const TABLE_DAMAGES: Readonly<Record<string, (file: string) => void>> = {
@@ -402,7 +404,10 @@ for (const name of ['none', 'snappy']) {
       await poll('everything was looked at', 30_000, async () => ended.hasFinished)
       assert.deepEqual(store.damaged(), [], what)
       assert.notDeepEqual(ended.reasons, [], what)
-      assert.ok(ended.groups.has(3) && !ended.groups.has(1), `a table that ${what} ended ${[...ended.groups].join()}: ${ended.reasons}`)
+      assert.ok(
+        ended.groups.has(3) && !ended.groups.has(1),
+        `a table that ${what} ended ${[...ended.groups].join()}: ${ended.reasons}`,
+      )
       for (const group of GROUPS) {
         if (ended.groups.has(group)) {
           // As when it is rebuilt.
