@@ -218,7 +218,7 @@ test('options that are not enumerable apply', async () => {
   const body = `const { connect } = await import('flotilla')
     const tls = Object.defineProperty({}, 'caFile', { get: () => 'missing.pem' })
     return await connect('tls://127.0.0.1:${await freePort()}', { tls }).catch((error) => error.message)`
-  assert.match(String(await evaluate(body)), /missing\.pem/)
+  assert.match(String(await evaluate(body)), /caFile cannot be read/)
 })
 
 test('a relative directory is resolved when the call is made, before the store is loaded', async () => {
