@@ -14,7 +14,7 @@ export function copyOptions<Options>(options: Options, depth = 0): Options {
   const copy = {}
   for (const name of Object.getOwnPropertyNames(options)) {
     const value = copyOptions(options[name as keyof Options], depth + 1)
-    const { enumerable } = Object.getOwnPropertyDescriptor(options, name) ?? {}
+    const enumerable = Object.prototype.propertyIsEnumerable.call(options, name)
     Object.defineProperty(copy, name, { value, enumerable, writable: true, configurable: true })
   }
   return copy as Options
