@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import fs from 'node:fs'
 import path from 'node:path'
-import { test } from 'node:test'
+import { after, test } from 'node:test'
 import { openStore } from '../../src/index.ts'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
@@ -15,6 +15,17 @@ import { withCluster } from '../support/process-cluster.ts'
 
 const VALUE = 'compressible '.repeat(100)
 
+const builds = new Map<string, EarlierBuild>()
+after(() => {
+  for (const build of builds.values()) build.remove()
+})
+
+function buildOf(commit: string): EarlierBuild {
+  const build = builds.get(commit) ?? new EarlierBuild(commit)
+  builds.set(commit, build)
+  return build
+}
+
 function filesOf(dir: string): Map<string, Buffer> {
   const names = fs.readdirSync(dir, { recursive: true, encoding: 'utf8' }).map((name) => path.join(dir, name))
   return new Map(names.filter((name) => fs.statSync(name).isFile()).map((name) => [name, fs.readFileSync(name)]))
@@ -23,9 +34,8 @@ function filesOf(dir: string): Map<string, Buffer> {
 for (const [release, commit] of Object.entries(RELEASES)) {
   test(`${release} refuses a directory that was compressed, and changes no file`, {
     skip: reasonToSkip(commit),
-  }, async (t) => {
-    const build = new EarlierBuild(commit)
-    t.after(() => build.remove())
+  }, async () => {
+    const build = buildOf(commit)
     const dir = newDirectory()
     for (const compression of ['snappy', 'snappy', 'none'] as const) {
       await using db = await openStore(dir, { compression })
@@ -44,9 +54,8 @@ for (const [release, commit] of Object.entries(RELEASES)) {
 
 const skip = reasonToSkip(RELEASES['0.5.0'])
 
-test('a directory of openStore from 0.5.0 stays uncompressed, and that release opens it again', { skip }, async (t) => {
-  const build = new EarlierBuild(RELEASES['0.5.0'])
-  t.after(() => build.remove())
+test('a directory of openStore from 0.5.0 stays uncompressed, and that release opens it again', { skip }, async () => {
+  const build = buildOf(RELEASES['0.5.0'])
   const earlier = await build.import<{ openStore: typeof openStore }>('src/index.js')
   const dir = newDirectory()
   for (const [i, open] of [earlier.openStore, openStore, openStore, earlier.openStore].entries()) {
@@ -57,9 +66,8 @@ test('a directory of openStore from 0.5.0 stays uncompressed, and that release o
   assert.equal(countBlocks(dir).snappy, 0)
 })
 
-test('every store of a cluster from 0.5.0 can be downgraded, also one that was added later', { skip }, async (t) => {
-  const build = new EarlierBuild(RELEASES['0.5.0'])
-  t.after(() => build.remove())
+test('every store of a cluster from 0.5.0 can be downgraded, also one that was added later', { skip }, async () => {
+  const build = buildOf(RELEASES['0.5.0'])
   let isUpgraded = false
   const commandOf = (_: string, file: string) => (isUpgraded ? undefined : build.command(file))
   await withCluster({ broker: ANY_BROKER, shards: 1, commandOf }, async (cluster) => {

@@ -4,10 +4,11 @@
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
 import { mkdirSync, mkdtempSync, rmdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { withCluster } from '../support/process-cluster.ts'
@@ -25,14 +26,18 @@ function mountDisk(): string | undefined {
   return undefined
 }
 
-test('a full disk stops only its store, which recovers all data once space is freed', async (context) => {
+for (const compression of ['none', 'snappy'])
+  test(`a full disk stops only its store, which recovers all data once space is freed (compression: ${compression})`, (context) =>
+    fillAndRecover(context, compression))
+
+async function fillAndRecover(context: TestContext, compression: string): Promise<void> {
   const disk = mountDisk()
   if (disk === undefined) {
     context.skip('SKIPPED: this user may not mount a tmpfs, so no disk can be filled')
     return
   }
   try {
-    const config = { storage: { segmentBytes: '1MiB', overlayBytes: '2MiB', disk: { reserve: 0 } } }
+    const config = { storage: { compression, segmentBytes: '1MiB', overlayBytes: '2MiB', disk: { reserve: 0 } } }
     const directory = path.join(disk, 's3')
     const ballast = path.join(disk, 'ballast')
     const expectedErrors = [/disk_full/, /store_failed/, /DISK_FULL/, /ENOSPC/, /disk space/, /No space/]
@@ -50,7 +55,7 @@ test('a full disk stops only its store, which recovers all data once space is fr
         let sequence = 0
         await poll('the disk of s3 is full', 60_000, async () => {
           const key = bulk[sequence % bulk.length] ?? ''
-          const value = `${++sequence}.${'x'.repeat(40_000)}`
+          const value = `${++sequence}.${randomBytes(20_000).toString('base64').padEnd(40_000)}`
           const answer = await cluster.http('s1', { method: 'PUT', path: `/kv/${key}.bulk`, body: value })
           if (answer.status === 204) acknowledged.set(`${key}.bulk`, value)
           return !cluster.running.includes('s3')
@@ -86,4 +91,4 @@ test('a full disk stops only its store, which recovers all data once space is fr
     rmdirSync(disk)
     rmSync(`${disk}-others`, { recursive: true, force: true })
   }
-})
+}

@@ -47,24 +47,34 @@ async function fillAndEmpty(cluster: ProcessCluster, disk: SmallDisk): Promise<v
   await poll('writes to be accepted', 30_000, async () => (await send('PUT', 'probe')) === 204)
 }
 
-for (const engine of ['classic-level', 'rocksdb']) {
-  test(`${engine}: overwrites do not fill a disk, and deletes free a full one`, async (context) => {
+/** The compression at the first start, and at the restart on the full disk. */
+for (const [engine, first, later] of [
+  ['classic-level', 'none', 'none'],
+  ['classic-level', 'snappy', 'snappy'],
+  ['classic-level', 'none', 'snappy'],
+  ['rocksdb', 'none', 'none'],
+]) {
+  test(`${engine}, compression ${first} and then ${later}: overwrites do not fill a disk, and deletes free a full one`, async (context) => {
     const disk = SmallDisk.mount(mkdtempSync(path.join(tmpdir(), 'flotilla-space-')), DISK_MIB)
     if (disk === undefined) {
       context.skip(`SKIPPED: ${NO_SMALL_DISK}`)
       return
     }
     context.after(() => disk.unmount())
+    const storage = { engine, compression: first }
     await withCluster(
       {
         broker: ANY_BROKER,
         stores: 1,
         shards: 16,
-        config: { storage: { engine } },
+        configOf: () => ({ storage }),
         expectedErrors: [/disk_reserve_reached/],
         directoryOf: (id) => disk.folder(id),
       },
-      (cluster) => fillAndEmpty(cluster, disk),
+      (cluster) => {
+        storage.compression = later
+        return fillAndEmpty(cluster, disk)
+      },
     )
   })
 }
