@@ -70,7 +70,8 @@ test('every store of a cluster from 0.5.0 can be downgraded, also one that was a
   const build = buildOf(RELEASES['0.5.0'])
   let isUpgraded = false
   const commandOf = (_: string, file: string) => (isUpgraded ? undefined : build.command(file))
-  await withCluster({ broker: ANY_BROKER, shards: 1, commandOf }, async (cluster) => {
+  const expectedErrors = [/so it joins an existing cluster/]
+  await withCluster({ broker: ANY_BROKER, shards: 1, commandOf, expectedErrors }, async (cluster) => {
     const initial = ['s1', 's2', 's3']
     const restart = async (ids: readonly string[]): Promise<void> => {
       for (const id of ids) {
