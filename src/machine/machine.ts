@@ -37,6 +37,8 @@ export interface NeededRange extends KeyRange {
 export interface FoundKey {
   readonly key: DataKey
   readonly head: Uint8Array
+  /** The length of the whole record, for the store's count of garbage. */
+  readonly recordBytes?: number | undefined
 }
 
 /** A command's synchronous view of the shard's data. */

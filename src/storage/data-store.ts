@@ -38,6 +38,8 @@ export interface SortedRun {
   readonly keys: readonly DataKey[]
   /** The total size of the keys and values. */
   readonly bytes: number
+  /** For a run of deletions, the total size of the values that it deletes. */
+  readonly deletedBytes?: number
   /** False if no value has an expiry time. */
   readonly mayExpire: boolean
   /** Builds the value of `keys[index]`, or returns null for a deletion. */
@@ -106,8 +108,15 @@ export interface ScanOptions extends KeyRange {
   readonly visit?: (key: DataKey, value: Uint8Array) => void
 }
 
+export interface ScanItem {
+  readonly key: DataKey
+  readonly value: Uint8Array
+  /** The length of the whole value, if the scan has `headBytes`. */
+  readonly valueBytes?: number
+}
+
 export interface ScanPage {
-  readonly items: readonly { readonly key: DataKey; readonly value: Uint8Array }[]
+  readonly items: readonly ScanItem[]
   /** Whether the range may contain more records. */
   readonly more: boolean
 }
@@ -121,8 +130,8 @@ export interface RangeSize {
 /** The store's current state, as far as it is needed to free space. */
 export interface SpaceContext {
   disk(): DiskStats | undefined
-  /** The ranges of the replicas, with the versions that `scanSize` receives. */
-  ranges(): readonly { readonly range: KeyRange; readonly version: number }[]
+  /** The ranges of the running replicas. */
+  ranges(): readonly KeyRange[]
   hasDamagedReplicas(): boolean
 }
 
@@ -199,7 +208,8 @@ export interface DataStore {
    * group at a time may write a key. A record with an expiry time also gets its expiry index entry.
    */
   put(group: GroupId, key: DataKey, value: Uint8Array): void
-  delete(group: GroupId, key: DataKey): void
+  /** `valueBytes` is the size of the deleted value, if known, which is counted as garbage. */
+  delete(group: GroupId, key: DataKey, valueBytes?: number): void
   /** Equivalent to a `put` or `delete` for each key of the run, but the run stays whole until it is flushed. */
   writeRun(group: GroupId, run: SortedRun): void
   /**
@@ -210,12 +220,8 @@ export interface DataStore {
   deleteLazily(group: GroupId, put: LazyPut): void
   /** Deletes the key's expiry index entry for `dueMs`. */
   forgetDue(group: GroupId, key: DataKey, dueMs: number): void
-  /**
-   * Deletes those of the expiry index entries that match no durable record, except any that a concurrent flush or
-   * installation may write. Returns how many were checked: only the first few if their records are large. Calls must
-   * not overlap, and must end before `close`.
-   */
-  pruneExpiryIndex(entries: readonly DataKey[]): Promise<number>
+  /** Deletes stale expiry index entries now, without the pauses of `reclaim`. */
+  pruneExpiryIndex(): Promise<void>
   /** Returns the earliest expiry time written since the last call, or Infinity. */
   takeEarliestExpiry(): number
   /**
@@ -254,12 +260,12 @@ export interface DataStore {
   flush(): Promise<void>
   /** The total size of the old values that were saved for views. It shows that a long flush is making progress. */
   readonly undoBytes: number
-  /** An estimate of the bytes and keys in a range, from the engine's own statistics plus the overlay. */
-  approximateSize(range: KeyRange): Promise<{ bytes: number; keys: number }>
   /** The size of a range in the engine's files: compressed, with garbage, and without writes that are still in memory. */
   diskBytes(range: KeyRange): Promise<number>
+  /** Makes the engine write its memtable, so that `diskBytes` includes all flushed writes. */
+  settle(): Promise<void>
   /**
-   * A more accurate estimate for repeated use. The range is counted incrementally, up to `itemsMax` records per call,
+   * Estimates a shard's uncompressed size. The range is counted incrementally, up to `itemsMax` records per call,
    * and sampled until that count is complete. The caller changes `version` with every write; `isSettled` means that the
    * result is final for that version. `signal` interrupts the sampling, and the call then rejects with its reason.
    */
@@ -269,7 +275,7 @@ export interface DataStore {
    * that count is of this version. It usually reads a few MiB at each end of the part.
    */
   correctedKeys(range: KeyRange, version: number, part: KeyRange, sample: Omit<RangeSize, 'isSettled'>): Promise<number>
-  /** Compacts ranges in the background if the engine has too much garbage. Call it about once per second. */
+  /** Prunes the expiry index and compacts ranges in the background, as `planSpace` decides. Call it once per second. */
   reclaim(context: SpaceContext): void
   /** Compacts the whole engine. Resolves with a reason if garbage may be left. */
   compact(context: SpaceContext): Promise<string | undefined>

@@ -74,7 +74,7 @@ export {
 } from './log-store.ts'
 export { MemoryLog } from './memory-log/index.ts'
 export { type DataEngine, type DataStoreOptions, openDataStore } from './open-data-store.ts'
-export { keyBetween } from './sampling/key-between.ts'
 export { sampleRange } from './sampling/sample-range.ts'
 export { LOG_DIRECTORY, openSegmentLog, type SegmentLogOptions } from './segment-log/index.ts'
 export { checkSnapshotWorkers, snapshotWorkersUnavailable } from './snapshot/index.ts'
+export { planSpace, type SpacePlan } from './space/space-policy.ts'

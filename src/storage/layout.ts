@@ -9,6 +9,7 @@
  * | 0x02       | group id, u64               | install marker: a snapshot is replacing the data      |
  * | 0x03       | group id, u64               | destroy marker: the data is being deleted             |
  * | 0x04       | group id, u64; number, u48  | batch sequence marker (see `BatchSequence`)           |
+ * | 0x05       | first engine key of a range | its counts of garbage (see `RangeLedger`)             |
  * | 0x10       | user key                    | user value, opaque                                    |
  * | 0x11       | rest of a metadata row key  | opaque (see `data-keys.ts`)                           |
  * | 0x12       | rest of an expiry index key | empty (see `data-keys.ts`)                            |
@@ -46,6 +47,7 @@ const STATE_PREFIX = '\x01'
 const INSTALL_PREFIX = '\x02'
 const DESTROY_PREFIX = '\x03'
 const SEQUENCE_PREFIX = '\x04'
+const LEDGER_PREFIX = '\x05'
 const USER_PREFIX = '\x10'
 const USER_END = '\x11'
 const METADATA_END = '\x12'
@@ -60,7 +62,8 @@ export const WHOLE_ENGINE: EngineRange = { start: '\x00', end: '\xff' }
 export const STATE_RANGE: EngineRange = { start: STATE_PREFIX, end: INSTALL_PREFIX }
 export const INSTALL_RANGE: EngineRange = { start: INSTALL_PREFIX, end: DESTROY_PREFIX }
 export const DESTROY_RANGE: EngineRange = { start: DESTROY_PREFIX, end: SEQUENCE_PREFIX }
-export const SEQUENCE_RANGE: EngineRange = { start: SEQUENCE_PREFIX, end: '\x05' }
+export const SEQUENCE_RANGE: EngineRange = { start: SEQUENCE_PREFIX, end: LEDGER_PREFIX }
+export const LEDGER_RANGE: EngineRange = { start: LEDGER_PREFIX, end: '\x06' }
 /** All metadata rows. */
 export const METADATA_RANGE: EngineRange = { start: USER_END, end: METADATA_END }
 /** All records, metadata rows and expiry index entries. */
@@ -112,7 +115,7 @@ export function userPart({ start, end }: EngineRange): KeyRange | undefined {
   return { start: key, end: `${key}\0` }
 }
 
-/** Whether the range includes the data store's internal records. */
+/** Whether the range includes internal records that the data store cannot do without. */
 export function hasOwnKeys({ start }: EngineRange): boolean {
   return start < SEQUENCE_RANGE.end
 }

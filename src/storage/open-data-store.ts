@@ -8,7 +8,6 @@ import { type Clock, type Logger, present } from '../base/index.ts'
 import { DAMAGED_BEFORE, type DataStore, DataStoreError } from './data-store.ts'
 import { tableBytesFor } from './directory/file-sizes.ts'
 import type { TableCompression } from './directory/table-compression.ts'
-import type { Overlap } from './engines/compaction-budget.ts'
 import { ENGINE_DIRECTORIES, EngineFiles } from './engines/engine-files.ts'
 import {
   hasEngine,
@@ -41,6 +40,7 @@ import {
   WorkerRunner,
   WorkerTasks,
 } from './snapshot/index.ts'
+import type { Overlap } from './space/space-policy.ts'
 
 export type DataEngine =
   | {
@@ -82,6 +82,8 @@ export interface DataStoreOptions {
 const STARTUP_CHECK_BYTES_DEFAULT = 64 * 1024 * 1024
 /** A dozen tables of 64 MiB. This also covers merging level 0 with the base level. */
 const ROCKS_OVERLAP_BYTES = 768 * 1024 * 1024
+/** Determines the smallest step of a simulated compaction. */
+const MEMORY_OVERLAP_BYTES = 1024 * 1024
 
 /** The location of an engine. */
 interface EngineLocation {
@@ -212,6 +214,7 @@ function locationOf(options: DataStoreOptions): EngineLocation {
       return {
         corruption,
         staging,
+        ...(disk.leavesGarbage && { measureOverlap: async () => () => MEMORY_OVERLAP_BYTES }),
         isEmpty: async () => disk.isEmpty,
         planQuarantine: async () => ({ where: 'memory', move: async () => disk.quarantine() }),
         ...withRecordScrubber(clock, async () => {

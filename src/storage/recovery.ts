@@ -22,6 +22,7 @@ import {
 } from './layout.ts'
 import type { GroupId } from './log-store.ts'
 import { destroyRange, installRange, isStagedSnapshot, type Pause, type Staging } from './snapshot/index.ts'
+import { RangeLedger } from './space/range-ledger.ts'
 
 export interface Recovered {
   /** The engine, with checksum verification. */
@@ -29,6 +30,7 @@ export interface Recovered {
   readonly states: ReadonlyMap<GroupId, Uint8Array>
   readonly sequences: ReadonlyMap<GroupId, BatchSequence>
   readonly damaged: readonly DamagedGroup[]
+  readonly ledger: RangeLedger
   readonly nextStagingNumber: number
 }
 
@@ -96,6 +98,7 @@ export async function recover(raw: KvStore, staging: Staging, pause: Pause): Pro
     states,
     sequences,
     damaged: [...damaged].map(([group, reason]) => ({ group, reason })),
+    ledger: await RangeLedger.load(raw, kv),
     nextStagingNumber: await removeLeftovers(staging, filesInUse),
   }
 }

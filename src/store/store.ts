@@ -29,7 +29,6 @@ import { Conditions } from './upkeep/conditions.ts'
 import { DiskMonitor } from './upkeep/disk-monitor.ts'
 import { DiskReserve } from './upkeep/disk-reserve.ts'
 import { Expiry } from './upkeep/expiry.ts'
-import { ExpiryPruner } from './upkeep/expiry-pruner.ts'
 import { Formats } from './upkeep/formats.ts'
 import { HeartbeatSender } from './upkeep/heartbeat-sender.ts'
 import { Maintenance } from './upkeep/maintenance.ts'
@@ -79,7 +78,6 @@ export class Store implements RequestContext {
   readonly #heartbeats: HeartbeatSender
   readonly #stallGuard = new StallGuard(this)
   readonly #expiry = new Expiry(this)
-  readonly #expiryPruner = new ExpiryPruner(this)
   readonly recovery: StoreRecovery
   readonly #sender: SnapshotSender
   readonly #receiver: SnapshotReceiver
@@ -300,7 +298,6 @@ export class Store implements RequestContext {
       this.conditions.sweep(nowMs)
       this.bulk.sweep(this.loop.stats.entriesApplied, this.budgets.in)
       this.#expiry.sweep(nowMs)
-      this.#expiryPruner.sweep(nowMs)
       this.unfinished.sweep(nowMs)
     })
     this.#heartbeats.start()
@@ -366,7 +363,6 @@ export class Store implements RequestContext {
     this.#receiver.close()
     this.#sender.close()
     await this.#expiry.stop()
-    await this.#expiryPruner.stop()
     await this.#lifecycle.stop()
     this.loop.stop()
     await this.#maintenance.stop(!failed)

@@ -34,6 +34,10 @@ class Records {
     return this.isOnDisk ? (to - from) * this.#value.length : 0
   }
 
+  async settle(): Promise<void> {
+    this.isOnDisk = true
+  }
+
   #positions({ start, end = '~' }: KeyRange): [number, number] {
     return [this.#countBelow(start), this.#countBelow(end)]
   }
@@ -50,7 +54,8 @@ class Records {
 }
 
 const ALL = { start: '', end: undefined }
-const sample = (records: Records) => sampleRange(records, ALL, ({ value }) => value.length)
+const markOf = (version: number) => ({ version, sequence: 0, writtenBytes: 0, deletedBytes: 0 })
+const sample = (records: Records) => sampleRange(records, ALL, { sizeOf: ({ value }) => value.length })
 
 test('a small range is counted exactly, and ten million keys are sampled', async () => {
   for (const count of [0, 1, 256, 257, 513, 1_500]) {
@@ -63,11 +68,13 @@ test('a small range is counted exactly, and ten million keys are sampled', async
   assert(records.bytesRead < 8 * MiB, String(records.bytesRead))
 })
 
-test('records that are not on disk yet are read, up to the budget', async () => {
+test('records that are not on disk yet are read up to the budget, and otherwise written to it', async () => {
   const records = Object.assign(new Records(16_000, 1_024), { isOnDisk: false })
   assert.equal((await sample(records)).keys, 16_000)
   Object.assign(records, { count: 1_000_000, bytesRead: 0 })
-  assert.equal((await sample(records)).isEstimate, true)
+  assert.equal(records.isOnDisk, false)
+  const { keys, isEstimate } = await sample(records)
+  assert.deepEqual({ keys, isEstimate }, { keys: 1_000_000, isEstimate: true })
   assert(records.bytesRead < 36 * MiB, String(records.bytesRead))
 })
 
@@ -76,7 +83,8 @@ test('a range is sampled again only after it has changed', async () => {
   let nowMs = 0
   const counts = new KeyCounts(records, { nowMs: () => nowMs })
   const estimate = async (range: KeyRange, version: number) => {
-    const { keys, growth, isCurrent } = (await counts.estimate(range, version, 0)) ?? assert.fail('no sample')
+    const { keys, growth, isCurrent } =
+      (await counts.estimate(range, markOf(version), await records.diskBytes(range))) ?? assert.fail('no sample')
     return { keys: keys * growth, isCurrent }
   }
   assert.deepEqual(await estimate(ALL, 1), { keys: 10_000, isCurrent: true })
@@ -103,7 +111,8 @@ test('many changing shards share one rate, and each gets a sample', async () => 
   for (; sampled.size < shards; nowMs += 5_000) {
     for (let shard = 0; shard < shards; shard++) {
       const range = { start: keyOf(shard * 1_000), end: keyOf((shard + 1) * 1_000) }
-      if ((await counts.estimate(range, nowMs, 0)) !== undefined) sampled.add(shard)
+      if ((await counts.estimate(range, markOf(nowMs), await records.diskBytes(range))) !== undefined)
+        sampled.add(shard)
     }
     assert(records.bytesRead < 48 * MiB + (nowMs / 1_000) * 2.2 * MiB, `${records.bytesRead} bytes after ${nowMs} ms`)
     assert(nowMs < 600_000, `${sampled.size} shards have a sample`)

@@ -83,7 +83,12 @@ function storeWith(setup: Setup): { compactor: LogCompactor; logs: ReplicaLog[] 
     settings: { config: { settings: new Map(setup.hasFinding ? [['inconsistent.1-0', ['', null, [], 1, 1]]] : []) } },
     disk: {
       state: setup.disk ?? 'ample',
-      figures: { reserveBytes: KiB, availableBytes: KiB + (setup.bytesAboveReserve ?? 2 ** 40) },
+      figures: {
+        state: setup.disk ?? 'ample',
+        capacityBytes: 2 ** 41,
+        reserveBytes: KiB,
+        availableBytes: KiB + (setup.bytesAboveReserve ?? 2 ** 40),
+      },
     },
     loop: { liveness: { presence: setup.presence } },
     replicas: new Map(replicas.map((replica) => [replica.group, replica])),

@@ -184,7 +184,11 @@ test('a requested compaction reports log garbage that remains at its time limit'
     written()
   }
   Object.assign(store.loop, { writeSoon, stats: { flushSeconds: { observe: () => {} } } })
-  Object.assign(store.options.data, { flush: async () => {}, compact: async () => undefined })
+  Object.assign(store.options.data, {
+    flush: async () => {},
+    pruneExpiryIndex: async () => {},
+    compact: async () => undefined,
+  })
   const maintenance = new Maintenance(Object.assign(store, { replicas: new Map() }), {} as SnapshotSender)
   assert.equal(await maintenance.compactStore(), undefined)
   Object.assign(store.options.log, { hasMoreGarbage: true })

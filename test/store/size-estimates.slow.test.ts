@@ -4,8 +4,8 @@ import { randomBytes } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
 import { fnv1a, LIMITS } from '../../src/base/index.ts'
 import { encodeRecord } from '../../src/machine/kv/record.ts'
-import { TombstoneDetector } from '../../src/storage/engines/tombstone-detector.ts'
 import type { DataStore } from '../../src/storage/index.ts'
+import { ChecksummedKvStore } from '../../src/storage/integrity/checksummed-kv-store.ts'
 import { measureUsage } from '../../src/store/requests/prefix-usage.ts'
 import { bytes, type EngineUnderTest, engines, openStore, temporaryDirectory } from '../storage/data-store/support.ts'
 
@@ -120,7 +120,7 @@ for (const engine of engines.filter(({ missing, name }) => missing === undefined
       assert.equal((await usageOf(store, 1, child)).keys, keys, child)
 
     // Each iterator reads about 1 MiB.
-    const iterate = t.mock.method(TombstoneDetector.prototype, 'iterate')
+    const iterate = t.mock.method(ChecksummedKvStore.prototype, 'iterate')
     const sample = { keys: 7, bytes: 7 }
     assert.equal(await store.correctedKeys(SHARD, 1, { start: 't/m/100150/100010', end: 't/z/100300' }, sample), 15_589)
     assert.ok(iterate.mock.callCount() <= 12, `${iterate.mock.callCount()} iterators`)

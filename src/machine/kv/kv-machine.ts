@@ -362,7 +362,14 @@ export class KvMachine implements StateMachine<KvResult> {
 
 function deletionsOf(found: readonly FoundKey[]): SortedRun {
   const keys = found.map(({ key }) => key)
-  return { keys, bytes: keys.reduce((sum, key) => sum + key.length, 0), mayExpire: false, valueAt: deletion }
+  const deletedBytes = found.reduce((sum, { recordBytes = 0 }) => sum + recordBytes, 0)
+  return {
+    keys,
+    bytes: keys.reduce((sum, key) => sum + key.length, 0),
+    deletedBytes,
+    mayExpire: false,
+    valueAt: deletion,
+  }
 }
 
 function deletion(): null {

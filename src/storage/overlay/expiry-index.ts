@@ -10,22 +10,32 @@ import { expiryOf, readExpiryRowKey } from '../data-keys.ts'
 import type { DataKey, ReadBounds } from '../data-store.ts'
 import type { EngineBatch, EngineKey, KvStore } from '../kv-store.ts'
 import { engineKey } from '../layout.ts'
+import type { RangeLedger } from '../space/range-ledger.ts'
 import { getInSlices } from './sliced-read.ts'
 
 const READ_BOUNDS: ReadBounds = { bytesMax: 4 * 1024 * 1024, sliceKeys: 16 }
+
+export interface Pruned {
+  readonly checked: number
+  readonly deleted: number
+  /** The size of the records whose entries are live. */
+  readonly liveBytes: number
+}
 
 type MayWrite = (entry: DataKey) => boolean
 
 export class ExpiryIndex {
   readonly #kv: KvStore
+  readonly #ledger: RangeLedger
   readonly #onWriteFailed: (error: unknown) => Error
   readonly #writers = new Set<MayWrite>()
   /** The entries that the running `prune` may still delete. */
   #candidates: Set<DataKey> | undefined
   #deleting: Promise<void> | undefined
 
-  constructor(kv: KvStore, onWriteFailed: (error: unknown) => Error) {
+  constructor(kv: KvStore, ledger: RangeLedger, onWriteFailed: (error: unknown) => Error) {
     this.#kv = kv
+    this.#ledger = ledger
     this.#onWriteFailed = onWriteFailed
   }
 
@@ -41,8 +51,11 @@ export class ExpiryIndex {
     }
   }
 
-  /** See `DataStore.pruneExpiryIndex`. */
-  async prune(entries: readonly DataKey[]): Promise<number> {
+  /**
+   * Deletes those of the entries that match no durable record, except any that a concurrent flush or installation may
+   * write. Only the first few are checked if their records are large. Calls must not overlap.
+   */
+  async prune(entries: readonly DataKey[]): Promise<Pruned> {
     assert(this.#candidates === undefined, 'the expiry index is pruned by one caller at a time')
     const writers = [...this.#writers]
     const candidates = new Set(entries.filter((entry) => !writers.some((mayWrite) => mayWrite(entry))))
@@ -57,8 +70,13 @@ export class ExpiryIndex {
         for (const entry of stale) batch.delete(engineKey(entry))
         this.#deleting = this.#write(batch)
         await this.#deleting
+        for (const entry of stale) this.#ledger.recordTombstone(engineKey(entry))
       }
-      return checked.length
+      const liveBytes = checked.reduce(
+        (sum, entry, i) => sum + (isStale(entry, records[i]) ? 0 : (records[i]?.length ?? 0)),
+        0,
+      )
+      return { checked: checked.length, deleted: stale.length, liveBytes }
     } finally {
       this.#candidates = undefined
       this.#deleting = undefined

@@ -1,9 +1,10 @@
-/** Copies the writes of a frozen overlay generation into an engine batch, in slices that let other work interleave. */
+/** Copies the writes of a frozen overlay generation into an engine batch and counts them, in slices that yield. */
 import { isMetadataRow } from '../../base/index.ts'
 import type { DataKey, SortedRun } from '../data-store.ts'
 import type { EngineBatch } from '../kv-store.ts'
 import { engineKey } from '../layout.ts'
 import type { Pause } from '../snapshot/index.ts'
+import type { RangeLedger } from '../space/range-ledger.ts'
 import type { MetadataFilter } from './metadata-filter.ts'
 import type { OverlayGeneration } from './overlay-generation.ts'
 
@@ -15,6 +16,7 @@ export async function fillBatch(
   batch: EngineBatch,
   frozen: OverlayGeneration,
   metadataFilter: MetadataFilter,
+  ledger: RangeLedger,
   pause: Pause,
 ): Promise<void> {
   // The last write to a key wins, so the entries follow the runs that they override.
@@ -27,13 +29,16 @@ export async function fillBatch(
     for (let i = 0; i < keys.length; i++) {
       const key = keys[i] as DataKey
       const value = valueAt(i)
+      const stored = engineKey(key)
       if (value !== null) {
         if (isMetadataRow(key)) metadataFilter.add(key)
-        batch.put(engineKey(key), value)
+        batch.put(stored, value)
+        ledger.recordPut(stored, value.length)
         bytes += value.length
       } else if (!isMetadataRow(key) || !metadataFilter.lacks(key)) {
         // Most metadata rows are deleted before they are ever flushed.
-        batch.delete(engineKey(key))
+        batch.delete(stored)
+        ledger.recordTombstone(stored)
       }
       if (++ops < SLICE_OPS_MAX && bytes < SLICE_BYTES_MAX) continue
       ops = 0
@@ -41,4 +46,7 @@ export async function fillBatch(
       await pause()
     }
   }
+  const { keys, sizes } = frozen.hidden
+  for (const [i, key] of keys.entries()) ledger.recordDeleted(engineKey(key), sizes[i] as number)
+  ledger.addToBatch(batch)
 }

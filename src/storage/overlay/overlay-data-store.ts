@@ -27,29 +27,28 @@ import {
   type SortedRun,
   type SpaceContext,
 } from '../data-store.ts'
-import { CompactionBudget, type Overlap } from '../engines/compaction-budget.ts'
 import { engineError } from '../engines/engine-error.ts'
 import type { LevelKvStore } from '../engines/level/index.ts'
-import { RangeCompactor } from '../engines/range-compactor.ts'
-import { type Count, SizeScanner } from '../engines/size-scanner.ts'
-import { SpaceReclaimer } from '../engines/space-reclaimer.ts'
-import { TombstoneDetector } from '../engines/tombstone-detector.ts'
 import type { ChecksummedKvStore } from '../integrity/checksummed-kv-store.ts'
 import { Losses } from '../integrity/losses.ts'
 import type { Scrubber } from '../integrity/scrubber.ts'
 import { engineKey, engineRange, METADATA_RANGE, replicatedRangesOf } from '../layout.ts'
 import type { GroupId } from '../log-store.ts'
 import { KeyCounts } from '../sampling/key-counts.ts'
+import { RangeSizer } from '../sampling/range-sizer.ts'
+import type { Count } from '../sampling/record-counter.ts'
 import { type Pause, SnapshotReceiver, type Staging } from '../snapshot/index.ts'
+import { ExpiryPruner } from '../space/expiry-pruner.ts'
+import type { Overlap } from '../space/space-policy.ts'
+import { SpaceReclaimer } from '../space/space-reclaimer.ts'
 import { wantsEarlyFlush } from './early-flush.ts'
 import { ExpiryIndex } from './expiry-index.ts'
 import { fillBatch } from './fill-batch.ts'
 import { MetadataFilter } from './metadata-filter.ts'
 import { Overlay } from './overlay.ts'
-import { estimateSize } from './overlay-estimate.ts'
+import { estimateOverlay } from './overlay-estimate.ts'
 import { captureOverlay, engineEntriesMax, scanMerged } from './overlay-scan.ts'
 import { PinnedView } from './pinned-view.ts'
-import { RangeSizer } from './range-sizer.ts'
 import { ReadCache } from './read-cache.ts'
 import { getInSlices } from './sliced-read.ts'
 import { encodeStates, StoredGroups, type StoredGroupsParts } from './stored-groups.ts'
@@ -82,11 +81,9 @@ export class OverlayDataStore implements DataStore {
   readonly #readCache = new ReadCache()
   readonly #metadataFilter: MetadataFilter
   readonly #expiryIndex: ExpiryIndex
-  readonly #scanner: SizeScanner
   readonly #sizer: RangeSizer
-  readonly #compactor: RangeCompactor
+  readonly #pruner: ExpiryPruner
   readonly #reclaimer: SpaceReclaimer
-  readonly #tombstones: TombstoneDetector
   readonly #groups: StoredGroups
   /** Groups being installed or destroyed, which must not be accessed. */
   readonly #busy = new Set<GroupId>()
@@ -108,27 +105,19 @@ export class OverlayDataStore implements DataStore {
     this.#kv = parts.kv
     this.#overlay = new Overlay((row) => this.#lacks(row), parts.runKeysMin)
     this.#metadataFilter = new MetadataFilter(parts.kv, METADATA_RANGE)
-    this.#expiryIndex = new ExpiryIndex(parts.kv, (error) => this.#fail(error, 'update the expiry index'))
-    const budget = new CompactionBudget(
-      () => this.#reclaimer.disk,
-      () => parts.level?.undoLog.hasSnapshots === true,
-    )
-    this.#compactor = new RangeCompactor(parts.kv, parts.clock, (error) => this.#fail(error, 'compact a range'), budget)
-    this.#tombstones = new TombstoneDetector({
+    this.#expiryIndex = new ExpiryIndex(parts.kv, parts.ledger, (error) => this.#fail(error, 'update the expiry index'))
+    this.#pruner = new ExpiryPruner({ ...parts, index: this.#expiryIndex })
+    this.#reclaimer = new SpaceReclaimer({
       ...parts,
-      compact: (range) => this.#compactor.compact(range),
+      pruner: this.#pruner,
+      flushed: () => this.#flushing,
+      onWriteFailed: (error) => this.#fail(error, 'compact a range'),
       track: (work) => this.#track(work),
     })
-    const scanner = new SizeScanner(parts.kv, this.#tombstones)
-    this.#scanner = scanner
-    this.#reclaimer = new SpaceReclaimer({ ...parts, scanner, compactor: this.#compactor, budget })
     this.#sizer = new RangeSizer({
-      kv: parts.kv,
-      overlay: this.#overlay,
-      scanner,
+      ...parts,
       keyCounts: new KeyCounts(this, parts.clock),
-      compactor: this.#compactor,
-      track: (work) => this.#track(work),
+      pending: (range) => estimateOverlay(this.#overlay, range),
     })
     this.#groups = new StoredGroups(parts)
     this.#stagingNumber = parts.nextStagingNumber
@@ -208,24 +197,19 @@ export class OverlayDataStore implements DataStore {
     const slice = captureOverlay(this.#overlay.generations(options), options)
     const limit = engineEntriesMax(slice, options)
     return scanMerged(slice, options, ({ reverse, pageBytes }) =>
-      this.#tombstones.iterate(engineRange(options), { reverse, pageBytes, keysOnly, limit }),
+      this.#kv.iterate(engineRange(options), { reverse, pageBytes, keysOnly, limit }),
     )
   }
 
   pin(range: KeyRange, spans: readonly KeyRange[] = [range]): PinnedData {
     const slice = this.#overlay.copy(range)
-    const untrack = this.#trackSnapshot()
+    const untrack = this.#reclaimer.trackSnapshot()
     const view: PinnedView = new PinnedView(this.#kv.snapshot(spans.flatMap(replicatedRangesOf)), slice, () => {
       this.#views.delete(view)
       untrack()
     })
     this.#views.add(view)
     return view
-  }
-
-  /** Compactions need not wait for a snapshot of LevelDB, which keeps its old values outside the engine. */
-  #trackSnapshot(): () => void {
-    return this.#parts.level === undefined ? this.#compactor.trackSnapshot() : () => {}
   }
 
   put(group: GroupId, key: DataKey, value: Uint8Array): void {
@@ -255,11 +239,11 @@ export class OverlayDataStore implements DataStore {
     this.delete(group, expiryRowKey(dueMs, key))
   }
 
-  async pruneExpiryIndex(entries: readonly DataKey[]): Promise<number> {
-    if (this.#failure !== undefined) throw this.#failure
-    const checked = await this.#expiryIndex.prune(entries)
-    this.#reclaimer.rowsChanged(entries.slice(0, checked))
-    return checked
+  pruneExpiryIndex(): Promise<void> {
+    if (this.#failure !== undefined) return Promise.reject(this.#failure)
+    const pass = this.#pruner.runNow()
+    this.#track(pass)
+    return pass
   }
 
   takeEarliestExpiry(): number {
@@ -268,9 +252,9 @@ export class OverlayDataStore implements DataStore {
     return earliest
   }
 
-  delete(group: GroupId, key: DataKey): void {
+  delete(group: GroupId, key: DataKey, valueBytes?: number): void {
     if (this.#busy.size !== 0) this.#rejectBusy(group)
-    this.#overlay.delete(group, key)
+    this.#overlay.delete(group, key, valueBytes)
   }
 
   putLazily(group: GroupId, row: LazyRow): LazyPut {
@@ -370,7 +354,7 @@ export class OverlayDataStore implements DataStore {
       this.#parts.corruption.persist()
       if (passesOn) await this.#kv.settle()
       const batch = this.#kv.batch()
-      await fillBatch(batch, frozen, this.#metadataFilter, this.#parts.pause)
+      await fillBatch(batch, frozen, this.#metadataFilter, this.#parts.ledger, this.#parts.pause)
       this.#groups.addToBatch(batch, states)
       const isFlushed = (entry: DataKey): boolean => frozen.get(entry) !== undefined
       await this.#expiryIndex.protect(isFlushed, () => batch.write())
@@ -379,7 +363,6 @@ export class OverlayDataStore implements DataStore {
       throw this.#fail(error, 'flush')
     }
     this.#groups.markDurable(states)
-    for (const part of frozen.parts()) this.#reclaimer.rowsChanged(part.keys)
     const isRead = this.#overlay.thaw()
     for (const keys of frozen.sortedRuns.keys()) this.#readCache.invalidate(keys)
     for (const part of frozen.parts()) this.#readCache.update(part, isRead)
@@ -390,12 +373,12 @@ export class OverlayDataStore implements DataStore {
     return this.#parts.level?.undoLog.savedBytes ?? 0
   }
 
-  approximateSize(range: KeyRange): Promise<{ bytes: number; keys: number }> {
-    return estimateSize(this.#kv, this.#overlay, range)
-  }
-
   diskBytes(range: KeyRange): Promise<number> {
     return this.#kv.approximateBytes(engineRange(range))
+  }
+
+  settle(): Promise<void> {
+    return this.#failure === undefined ? this.#kv.settle() : Promise.reject(this.#failure)
   }
 
   scanSize(range: KeyRange, version: number, itemsMax: number, signal?: Interruption): Promise<RangeSize> {
@@ -403,12 +386,11 @@ export class OverlayDataStore implements DataStore {
   }
 
   correctedKeys(range: KeyRange, version: number, part: KeyRange, sample: Count): Promise<number> {
-    return this.#scanner.correctedKeys(range, version, part, sample)
+    return this.#sizer.counter.correctedKeys(range, version, part, sample)
   }
 
   reclaim(context: SpaceContext): void {
-    const round = this.#reclaimer.reclaim(context)
-    if (round !== undefined) this.#track(round)
+    this.#reclaimer.reclaim(context)
   }
 
   compact(context: SpaceContext): Promise<string | undefined> {
@@ -418,7 +400,7 @@ export class OverlayDataStore implements DataStore {
   }
 
   get compactingBytes(): number {
-    return this.#compactor.temporaryBytes
+    return this.#reclaimer.compactingBytes
   }
 
   get bulk(): BulkWork {
@@ -429,7 +411,7 @@ export class OverlayDataStore implements DataStore {
     this.#rejectBusy(group)
     const ready = this.flush().then(() => this.#parts.scrubber.verify?.(replicatedRangesOf(range)))
     const source = this.#parts.runner.startExport(group, range, ready)
-    const untrack = this.#trackSnapshot()
+    const untrack = this.#reclaimer.trackSnapshot()
     return {
       state: source.state,
       next: () => source.next(),
@@ -448,8 +430,7 @@ export class OverlayDataStore implements DataStore {
       finish: () => receiver.finish(),
       install: (range, state) => {
         this.#imports.delete(receiver)
-        const install = (): Promise<void> => this.#install(group, range, state, receiver.release())
-        return this.#exclusively(group, range, () => this.#reclaimer.whileInstalling(range, install))
+        return this.#exclusively(group, range, () => this.#install(group, range, state, receiver.release()))
       },
       cancel: () => {
         this.#imports.delete(receiver)
@@ -494,8 +475,7 @@ export class OverlayDataStore implements DataStore {
 
   async close(): Promise<void> {
     this.#parts.runner.setInstallRate(Number.POSITIVE_INFINITY)
-    this.#tombstones.stop()
-    this.#reclaimer.stop()
+    this.#reclaimer.stop(false)
     try {
       if (this.#failure === undefined) await (this.flushesOnClose ? this.flush() : (this.#nextFlush ?? this.#flushing))
     } finally {
@@ -517,11 +497,7 @@ export class OverlayDataStore implements DataStore {
     if (this.#failure !== undefined) return Promise.reject(this.#failure)
     this.#busy.add(group)
     this.#readCache.clear()
-    // The old records of the range are live until they have been deleted.
-    const untrack = this.#compactor.trackSnapshot()
-    const work = run().finally(() => {
-      untrack()
-      this.#reclaimer.rangeChanged(range)
+    const work = this.#reclaimer.whileChanging(range, run).finally(() => {
       this.#busy.delete(group)
       this.#work.delete(work)
     })
@@ -546,9 +522,7 @@ export class OverlayDataStore implements DataStore {
   #fail(error: unknown, action: string): DataStoreError {
     if (this.#failure !== undefined) return this.#failure
     this.#failure = engineError(error, action)
-    this.#compactor.stop()
-    this.#tombstones.stop()
-    this.#reclaimer.stop()
+    this.#reclaimer.stop(true)
     // Request a full scrub at the next open.
     if (this.#failure.code === 'DAMAGED') {
       this.#parts.corruption.setSuspect(true)

@@ -23,6 +23,8 @@ export class OverlayGeneration {
   /** The key order of `#entries`. */
   readonly order: OverlayKeys
   readonly sortedRuns = new OverlayRuns()
+  /** The sizes of the older values that its tombstones hide. One key may stand for a range delete within a shard. */
+  readonly hidden = { keys: [] as DataKey[], sizes: [] as number[] }
   #bytes = 0
   #replacedBytes = 0
 
@@ -85,6 +87,11 @@ export class OverlayGeneration {
     this.#bytes += weighEntry(key, value) - replaced
     if (!isStaged) this.#replacedBytes += replaced
     return previous
+  }
+
+  hide(key: DataKey, bytes: number): void {
+    this.hidden.keys.push(key)
+    this.hidden.sizes.push(bytes)
   }
 
   /** Undoes a write, given the result of `write`. */

@@ -1,7 +1,7 @@
 /** Produces a scan page by merging a slice of the overlay with an engine iterator that was opened in the same turn. */
 import { assert, EMPTY_BYTES } from '../../base/index.ts'
 import { USER_KEYS_END } from '../data-keys.ts'
-import type { DataKey, KeyRange, ScanOptions, ScanPage } from '../data-store.ts'
+import type { DataKey, KeyRange, ScanItem, ScanOptions, ScanPage } from '../data-store.ts'
 import type { EngineEntry, EngineIterator } from '../kv-store.ts'
 import { dataKeyOf } from '../layout.ts'
 import type { OverlayGeneration } from './overlay-generation.ts'
@@ -183,7 +183,7 @@ function addOverlay(slice: OverlaySlice, position: number, page: PageBuilder): v
 
 class PageBuilder {
   readonly #options: ScanOptions
-  readonly #items: { key: DataKey; value: Uint8Array }[] = []
+  readonly #items: ScanItem[] = []
   #count = 0
   #bytes = 0
   #full = false
@@ -216,8 +216,10 @@ class PageBuilder {
     }
     this.#bytes = bytes
     this.#count++
-    if (this.#options.visit === undefined) this.#items.push({ key, value: kept })
-    else this.#options.visit(key, kept)
+    const { visit, headBytes } = this.#options
+    if (visit !== undefined) visit(key, kept)
+    else
+      this.#items.push(headBytes === undefined ? { key, value: kept } : { key, value: kept, valueBytes: value.length })
   }
 
   #kept(value: Uint8Array): Uint8Array {

@@ -112,13 +112,16 @@ export class Overlay {
     this.#write(group, key, ownable(value))
   }
 
-  delete(group: GroupId, key: DataKey): void {
+  delete(group: GroupId, key: DataKey, valueBytes = 0): void {
     if (isIntentRow(key)) this.#writeLazyRows()
+    // A record of the active generation never reaches the engine.
+    if (valueBytes > 0 && this.#active.entry(key) === undefined) this.#active.hide(key, valueBytes)
     this.#write(group, key, null)
   }
 
   writeRun(group: GroupId, run: SortedRun): void {
     const active = this.#active
+    if (run.deletedBytes !== undefined) active.hide(run.keys[0] as DataKey, run.deletedBytes)
     const isKeptWhole = run.keys.length >= this.#runKeysMin && !active.sortedRuns.isFull
     if (isKeptWhole) active.sortedRuns.add(group, run)
     this.#copies = undefined

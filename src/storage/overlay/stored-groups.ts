@@ -7,11 +7,21 @@ import type { DamagedGroup, GroupState, KeyRange } from '../data-store.ts'
 import { BatchSequence } from '../integrity/batch-sequence.ts'
 import type { CorruptionRecord } from '../integrity/corruption-record.ts'
 import type { EngineBatch, KvStore } from '../kv-store.ts'
-import { destroyKey, encodeInstallMarker, encodeRange, type InstallMarker, installKey, stateKey } from '../layout.ts'
+import {
+  destroyKey,
+  encodeInstallMarker,
+  encodeRange,
+  engineRange,
+  type InstallMarker,
+  installKey,
+  stateKey,
+} from '../layout.ts'
 import { type GroupId, UNKNOWN_GROUP } from '../log-store.ts'
 import type { SnapshotRunner } from '../snapshot/index.ts'
+import type { RangeLedger } from '../space/range-ledger.ts'
 
 export interface StoredGroupsParts {
+  readonly ledger: RangeLedger
   readonly kv: KvStore
   readonly corruption: CorruptionRecord
   readonly runner: SnapshotRunner
@@ -93,7 +103,8 @@ export class StoredGroups {
     batch.delete(destroyKey(group))
     sequence.add(batch, true)
     await batch.write()
-    const links = await guard(() => runner.install(group, sequence.numbers, marker))
+    const { links, changes } = await guard(() => runner.install(group, sequence.numbers, marker))
+    this.#parts.ledger.recordReplacement(engineRange(marker.range), changes)
     this.#sequences.set(group, new BatchSequence(group, links))
   }
 
@@ -108,7 +119,11 @@ export class StoredGroups {
     const sequence = this.#sequenceOf(group)
     sequence.add(batch, true)
     await batch.write()
-    const links = await runner.destroy(group, sequence.numbers, { range, keepsState: tombstone !== undefined })
+    const { links, changes } = await runner.destroy(group, sequence.numbers, {
+      range,
+      keepsState: tombstone !== undefined,
+    })
+    this.#parts.ledger.recordReplacement(engineRange(range), changes)
     if (links.length === 0) this.#sequences.delete(group)
     else this.#sequences.set(group, new BatchSequence(group, links))
   }

@@ -1,13 +1,12 @@
 /**
- * Caches the sampled sizes of ranges that the size scan has not counted, and limits the rate of sampling for the
+ * Caches the sampled sizes of ranges that have no current count, and limits the rate of sampling for the
  * whole store. An unchanged range is never sampled again.
  */
 import type { Clock } from '../../base/index.ts'
 import type { DataKey, Interruption, KeyRange } from '../data-store.ts'
+import type { Mark } from './record-counter.ts'
 import { SAMPLE_COST_BYTES_MAX, type SampledData, sampleRange } from './sample-range.ts'
 
-/** The size scan soon counts a range that is smaller on disk. */
-const SAMPLED_BYTES_MIN = 4 * 1024 * 1024
 /** The average cost of all sampling, about 2 MiB per second. */
 const COST_BYTES_PER_MS = 2 * 1024
 /** Ranges that keep changing share one sample per `REFRESH_MS_PER_RANGE`, within these bounds for each. */
@@ -24,8 +23,7 @@ interface Sample {
   readonly keys: number
   readonly bytes: number
   readonly diskBytes: number
-  readonly scan: number
-  readonly version: number | undefined
+  readonly mark: Mark
   readonly takenMs: number
   /** The version at the last call. */
   seenVersion: number | undefined
@@ -36,8 +34,7 @@ export interface KeyCount {
   readonly bytes: number
   /** The factor by which the size on disk has changed since, which includes sampled records that were in memory. */
   readonly growth: number
-  /** The caller's `scan` when the sample was taken. */
-  readonly scan: number
+  readonly mark: Mark
   /** Whether the sample was taken at this version. */
   readonly isCurrent: boolean
 }
@@ -54,35 +51,22 @@ export class KeyCounts {
     this.#clock = clock
   }
 
-  /**
-   * Returns undefined if the range is small, or must wait for its first sample. `version` is undefined while the range
-   * has unflushed writes. `scan` is the number of size scans so far, which orders samples and counts.
-   */
-  async estimate(
-    range: KeyRange,
-    version: number | undefined,
-    scan: number,
-    signal?: Interruption,
-  ): Promise<KeyCount | undefined> {
-    const diskBytes = await this.#data.diskBytes(range)
+  /** Returns undefined if the range must wait for its first sample. */
+  async estimate(range: KeyRange, now: Mark, diskBytes: number, signal?: Interruption): Promise<KeyCount | undefined> {
+    const { version } = now
     let sample = this.#samples.get(range.start)
-    if (sample?.end !== range.end || diskBytes < SAMPLED_BYTES_MIN) {
-      this.#samples.delete(range.start)
-      sample = undefined
-    }
-    if (diskBytes < SAMPLED_BYTES_MIN) return undefined
+    if (sample?.end !== range.end) sample = undefined
     const isDue = sample === undefined || this.#isOutdated(sample, version, diskBytes)
-    if (isDue && this.#clock.nowMs() >= this.#spentUntilMs)
-      sample = await this.#take(range, version, diskBytes, scan, signal)
+    if (isDue && this.#clock.nowMs() >= this.#spentUntilMs) sample = await this.#take(range, now, diskBytes, signal)
     if (sample === undefined) return undefined
     sample.seenVersion = version
-    const isCurrent = version !== undefined && version === sample.version
-    const { keys, bytes } = sample
-    return { keys, bytes, growth: isCurrent ? 1 : diskBytes / sample.diskBytes, scan: sample.scan, isCurrent }
+    const { keys, bytes, mark } = sample
+    const isCurrent = version !== undefined && version === mark.version
+    return { keys, bytes, growth: isCurrent ? 1 : diskBytes / Math.max(1, sample.diskBytes), mark, isCurrent }
   }
 
   #isOutdated(sample: Sample, version: number | undefined, diskBytes: number): boolean {
-    if (version !== undefined && version === sample.version) return false
+    if (version !== undefined && version === sample.mark.version) return false
     const hasPaused = version !== undefined && version === sample.seenVersion
     const share = hasPaused ? RESIZED_SHARE.paused : RESIZED_SHARE.written
     if (Math.abs(diskBytes - sample.diskBytes) > share * sample.diskBytes) return true
@@ -90,28 +74,18 @@ export class KeyCounts {
     return this.#clock.nowMs() - sample.takenMs >= refreshMs
   }
 
-  async #take(
-    range: KeyRange,
-    version: number | undefined,
-    diskBytes: number,
-    scan: number,
-    signal: Interruption | undefined,
-  ): Promise<Sample> {
+  async #take(range: KeyRange, mark: Mark, diskBytes: number, signal: Interruption | undefined): Promise<Sample> {
     const takenMs = this.#clock.nowMs()
     const { start, end } = range
-    const { keys, bytes, costBytes } = await sampleRange(this.#data, { start, end }, storedSize, signal)
+    const { keys, bytes, costBytes } = await sampleRange(this.#data, { start, end }, { signal })
     // An idle store saves up for a burst of samples.
     const savedFromMs = takenMs - SAMPLE_COST_BYTES_MAX / COST_BYTES_PER_MS
     this.#spentUntilMs = Math.max(this.#spentUntilMs, savedFromMs) + costBytes / COST_BYTES_PER_MS
-    const sample = { end, keys, bytes, diskBytes, scan, version, takenMs, seenVersion: version }
+    const sample = { end, keys, bytes, diskBytes, mark, takenMs, seenVersion: mark.version }
     this.#samples.delete(start)
     this.#samples.set(start, sample)
     const [oldest] = this.#samples.keys()
     if (this.#samples.size > RANGES_MAX && oldest !== undefined) this.#samples.delete(oldest)
     return sample
   }
-}
-
-function storedSize({ key, value }: { readonly key: DataKey; readonly value: Uint8Array }): number {
-  return key.length + value.length
 }

@@ -8,13 +8,13 @@
 import type { DataKey, DataStore, Interruption, KeyRange, ScanPage } from '../data-store.ts'
 import { keyBetween } from './key-between.ts'
 
-/** Sizes on disk are accurate to a block of 32 KiB in each table, so a window must span several blocks. */
+/** Sizes on disk are accurate to a block of up to 32 KiB in each table, so a window must span several blocks. */
 const WINDOW_BYTES = 256 * 1024
 /** Lets one page also hold the record that completes the window, unless that is large. */
 const PAGE = { keysOnly: false, itemsMax: 4_000, bytesMax: WINDOW_BYTES + 16 * 1024 }
 /** The cost of reading a record, in addition to its bytes. */
 const RECORD_COST_BYTES = 100
-/** Sampling stops at this cost. It covers a full memtable, whose records have no size on disk and must be read. */
+/** Sampling stops at this cost. Records in the memtable have no size on disk, and are read within it. */
 export const SAMPLE_COST_BYTES_MAX = 32 * 1024 * 1024
 /** Gaps that are this small in total are read. */
 const UNREAD_BYTES_MIN = 1024 * 1024
@@ -22,10 +22,10 @@ const UNREAD_BYTES_MIN = 1024 * 1024
 const BASE_ERROR = 0.25
 /** The tolerated error of one gap, as a share of the whole range. */
 const GAP_ERROR_MAX = 0.06
-/** A window that seems to compress better than this is mostly not on disk yet. */
-const COMPRESSION_MAX = 32
+/** A window that seems to compress better than this is mostly not on disk yet. Long shared prefixes compress too. */
+const COMPRESSION_MAX = 512
 
-export type SampledData = Pick<DataStore, 'scan' | 'diskBytes'>
+export type SampledData = Pick<DataStore, 'scan' | 'diskBytes' | 'settle'>
 type Item = ScanPage['items'][number]
 
 export interface RangeSample {
@@ -35,6 +35,18 @@ export interface RangeSample {
   readonly isEstimate: boolean
   /** The bytes read, plus a charge for each record. */
   readonly costBytes: number
+  /** Disjoint parts of the range in key order, whose bytes add up to the total. */
+  readonly strata: readonly Stratum[]
+}
+
+interface Stratum extends KeyRange {
+  readonly bytes: number
+}
+
+interface SampleOptions {
+  /** The bytes of a record; by default, those of its key and stored value. */
+  readonly sizeOf?: (item: Item) => number
+  readonly signal?: Interruption | undefined
 }
 
 /** Consecutive records. */
@@ -54,17 +66,19 @@ interface Gap {
 
 type Measure = 'keys' | 'bytes'
 
-/**
- * `sizeOf` defines the bytes of a record. The result is not a snapshot. Rejects with DataStoreError, or with the reason
- * of `signal`.
- */
-export function sampleRange(
+/** The result is not a snapshot. Rejects with DataStoreError, or with the reason of `signal`. */
+export async function sampleRange(
   data: SampledData,
   range: KeyRange,
-  sizeOf: (item: Item) => number,
-  signal?: Interruption,
+  options: SampleOptions = {},
 ): Promise<RangeSample> {
-  return new Sampler(data, sizeOf, signal).sample(range)
+  const { sizeOf = ({ key, value }) => key.length + value.length, signal } = options
+  const sampler = new Sampler(data, sizeOf, signal)
+  const first = await sampler.sample(range)
+  if (!sampler.hasGapInMemory) return first
+  await data.settle()
+  const second = await new Sampler(data, sizeOf, signal).sample(range)
+  return { ...second, costBytes: first.costBytes + second.costBytes }
 }
 
 class Sampler {
@@ -73,6 +87,7 @@ class Sampler {
   readonly #signal: Interruption | undefined
   readonly #gaps = new Set<Gap>()
   readonly #read = { keys: 0, bytes: 0 }
+  readonly #windows: Stratum[] = []
 
   constructor(data: SampledData, sizeOf: (item: Item) => number, signal: Interruption | undefined) {
     this.#data = data
@@ -90,12 +105,23 @@ class Sampler {
       await this.#addStratum({ start, end: middle }, before, undefined)
       await this.#addStratum({ start: middle, end: after.edge }, undefined, after)
     }
+    const gaps = [...this.#gaps].map(({ before, after, diskBytes }) => ({
+      start: `${before.edge}\0`,
+      end: after.edge,
+      bytes: diskBytes * density('bytes', before, after),
+    }))
     return {
+      strata: [...this.#windows, ...gaps].sort((a, b) => (a.start < b.start ? -1 : 1)),
       keys: Math.round(this.#total('keys')),
       bytes: Math.round(this.#total('bytes')),
       isEstimate: this.#gaps.size > 0,
       costBytes: this.#costBytes,
     }
+  }
+
+  /** Whether the budget ended before all records in the memtable had been read. */
+  get hasGapInMemory(): boolean {
+    return [...this.#gaps].some(({ before, after }) => !isOnDisk(before) || !isOnDisk(after))
   }
 
   get #costBytes(): number {
@@ -133,9 +159,9 @@ class Sampler {
       if (more && !isFull(keys, bytes)) continue
       this.#read.keys += keys
       this.#read.bytes += bytes
-      if (!more) return undefined
       const covered = reverse ? { start: edge, end: range.end } : { start: range.start, end: rest.start }
-      return { keys, bytes, diskBytes: await this.#data.diskBytes(covered), edge }
+      this.#windows.push(more ? { ...covered, bytes } : { start: range.start, end: range.end, bytes })
+      return more ? { keys, bytes, diskBytes: await this.#data.diskBytes(covered), edge } : undefined
     }
   }
 

@@ -7,7 +7,7 @@
  * deleted after the last batch or at the next open. Each batch adds a sequence marker, so that a lost batch is
  * detected.
  */
-import { EMPTY_BYTES } from '../../base/index.ts'
+import { EMPTY_BYTES, isMetadataRow } from '../../base/index.ts'
 import { belongsTo, expiryOf, expiryRowKey, metadataRowKey, metadataRowsOf } from '../data-keys.ts'
 import type { DataKey, KeyRange } from '../data-store.ts'
 import { readPages } from '../engines/read-pages.ts'
@@ -16,6 +16,7 @@ import type { ChecksummedKvStore } from '../integrity/checksummed-kv-store.ts'
 import type { EngineBatch, EngineKey, KvStore } from '../kv-store.ts'
 import { dataKeyOf, destroyKey, engineKey, engineRange, type InstallMarker, installKey, stateKey } from '../layout.ts'
 import type { GroupId } from '../log-store.ts'
+import { noChanges, type RangeChanges } from '../space/range-ledger.ts'
 import { damaged, rawPayload } from './format.ts'
 import { RecordParser } from './record-parser.ts'
 import { readChunk, type Staging } from './staging.ts'
@@ -44,13 +45,14 @@ export async function destroyRange(
   sequence: BatchSequence,
   { range, keepsState }: Destruction,
   pause: Pause,
-): Promise<void> {
-  await deleteRange(kv, range, sequence, pause)
+): Promise<RangeChanges> {
+  const changes = await deleteRange(kv, range, sequence, pause)
   const last = kv.batch()
   last.delete(destroyKey(group))
   if (keepsState) sequence.add(last)
   else sequence.end(last)
   await last.write()
+  return changes
 }
 
 /** Replaces the range with the staged snapshot. Rejects with SNAPSHOT_DAMAGED if the file fails verification. */
@@ -62,11 +64,11 @@ export async function installRange(
   marker: InstallMarker,
   pause: Pause,
   isIdle?: () => boolean,
-): Promise<void> {
-  await deleteRange(kv, marker.range, sequence, pause)
+): Promise<RangeChanges> {
+  const changes = await deleteRange(kv, marker.range, sequence, pause)
   const file = await staging.open(marker.file)
   const verifier = new SnapshotVerifier(group)
-  const writer = new BatchWriter(kv, sequence, pause, isIdle)
+  const writer = new BatchWriter(kv, sequence, changes, pause, isIdle)
   const parsers = { records: new RecordParser(), side: new RecordParser() }
   let records = 0
   try {
@@ -100,6 +102,7 @@ export async function installRange(
   last.delete(installKey(group))
   sequence.add(last)
   await last.write()
+  return changes
 }
 
 /**
@@ -111,19 +114,15 @@ async function deleteRange(
   range: KeyRange,
   sequence: BatchSequence,
   pause: Pause,
-): Promise<void> {
-  if (range.end !== undefined && range.end <= range.start) return
-  await deleteRows(kv, range, sequence, pause)
-  await deleteRows(kv, metadataRowsOf(range), sequence, pause)
+): Promise<RangeChanges> {
+  const changes = { records: noChanges(), metadata: noChanges(), expiry: noChanges() }
+  if (range.end !== undefined && range.end <= range.start) return changes
+  for (const rows of [range, metadataRowsOf(range)])
+    await deleteRows(kv, rows, new BatchWriter(kv, sequence, changes, pause), pause)
+  return changes
 }
 
-async function deleteRows(
-  kv: ChecksummedKvStore,
-  rows: KeyRange,
-  sequence: BatchSequence,
-  pause: Pause,
-): Promise<void> {
-  const writer = new BatchWriter(kv, sequence, pause)
+async function deleteRows(kv: ChecksummedKvStore, rows: KeyRange, writer: BatchWriter, pause: Pause): Promise<void> {
   try {
     for await (const entries of readPages(engineRange(rows), (remaining) => kv.iterateRaw(remaining, DELETE_SCAN))) {
       for (const entry of entries) if (writer.delete(entry[0], kv.contentOf(entry))) await writer.flush()
@@ -138,6 +137,7 @@ async function deleteRows(
 class BatchWriter {
   readonly #kv: KvStore
   readonly #sequence: BatchSequence
+  readonly #changes: RangeChanges
   readonly #pause: Pause
   readonly #isIdle: () => boolean
   #batch: EngineBatch | undefined
@@ -145,7 +145,8 @@ class BatchWriter {
   #ops = 0
   #bytes = 0
 
-  constructor(kv: KvStore, sequence: BatchSequence, pause: Pause, isIdle = () => false) {
+  constructor(kv: KvStore, sequence: BatchSequence, changes: RangeChanges, pause: Pause, isIdle = () => false) {
+    this.#changes = changes
     this.#kv = kv
     this.#sequence = sequence
     this.#pause = pause
@@ -154,21 +155,33 @@ class BatchWriter {
 
   /** Returns whether the batch is full. A record's expiry index entry is written atomically with it. */
   put(key: DataKey, value: Uint8Array): boolean {
-    this.#batch ??= this.#kv.batch()
-    this.#batch.put(engineKey(key), value)
+    this.#put(isMetadataRow(key) ? 'metadata' : 'records', engineKey(key), value)
     const dueMs = expiryOf(key, value)
-    if (dueMs !== undefined) this.#batch.put(engineKey(expiryRowKey(dueMs, key)), EMPTY_BYTES)
+    if (dueMs !== undefined) this.#put('expiry', engineKey(expiryRowKey(dueMs, key)), EMPTY_BYTES)
     return this.#count(key.length + value.length)
   }
 
   /** The inverse of `put`. `value` is the stored value, or undefined if that is corrupt. */
   delete(stored: EngineKey, value: Uint8Array | undefined): boolean {
-    this.#batch ??= this.#kv.batch()
-    this.#batch.delete(stored)
     const key = dataKeyOf(stored)
+    this.#delete(isMetadataRow(key) ? 'metadata' : 'records', stored, value?.length ?? 0)
     const dueMs = value && expiryOf(key, value)
-    if (dueMs !== undefined) this.#batch.delete(engineKey(expiryRowKey(dueMs, key)))
+    if (dueMs !== undefined) this.#delete('expiry', engineKey(expiryRowKey(dueMs, key)), 0)
     return this.#count(key.length)
+  }
+
+  #put(section: keyof RangeChanges, key: EngineKey, value: Uint8Array): void {
+    this.#batch ??= this.#kv.batch()
+    this.#batch.put(key, value)
+    this.#changes[section].writtenKeys++
+    this.#changes[section].writtenBytes += key.length + value.length
+  }
+
+  #delete(section: keyof RangeChanges, key: EngineKey, valueBytes: number): void {
+    this.#batch ??= this.#kv.batch()
+    this.#batch.delete(key)
+    this.#changes[section].tombstones++
+    this.#changes[section].deletedBytes += key.length + valueBytes
   }
 
   #count(bytes: number): boolean {

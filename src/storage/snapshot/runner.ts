@@ -10,19 +10,26 @@ import { BatchSequence } from '../integrity/batch-sequence.ts'
 import type { ChecksummedKvStore } from '../integrity/checksummed-kv-store.ts'
 import type { InstallMarker } from '../layout.ts'
 import type { GroupId } from '../log-store.ts'
+import type { RangeChanges } from '../space/range-ledger.ts'
 import { InlineExport } from './inline-export.ts'
 import { deletionPause, InstallRate, installationPause, type Sleeper } from './install-rate.ts'
 import { type Destruction, destroyRange, installRange } from './range-changer.ts'
 import type { Staging } from './staging.ts'
 import type { WorkerTasks } from './worker-tasks.ts'
 
+export interface RangeResult {
+  /** The group's new batch sequence numbers. */
+  readonly links: readonly number[]
+  readonly changes: RangeChanges
+}
+
 export interface SnapshotRunner extends BulkWork {
   /** Starts once `ready` resolves, and fails if it rejects. */
   startExport(group: GroupId, range: KeyRange, ready: Promise<void>): SnapshotExport
-  /** Takes the group's stored batch sequence numbers and returns the new ones. */
-  install(group: GroupId, links: readonly number[], marker: InstallMarker): Promise<readonly number[]>
+  /** `links` are the group's stored batch sequence numbers. */
+  install(group: GroupId, links: readonly number[], marker: InstallMarker): Promise<RangeResult>
   /** Likewise. */
-  destroy(group: GroupId, links: readonly number[], destruction: Destruction): Promise<readonly number[]>
+  destroy(group: GroupId, links: readonly number[], destruction: Destruction): Promise<RangeResult>
   /** Cancels exports and waits for running work. */
   close(): Promise<void>
 }
@@ -53,17 +60,19 @@ export class InlineRunner implements SnapshotRunner {
     return run
   }
 
-  async install(group: GroupId, links: readonly number[], marker: InstallMarker): Promise<readonly number[]> {
+  async install(group: GroupId, links: readonly number[], marker: InstallMarker): Promise<RangeResult> {
     const sequence = new BatchSequence(group, links)
     const pause = installationPause(this.#sleeper, this.#installRate)
-    await this.#installRate.share(() => installRange(this.#kv, this.#staging, group, sequence, marker, pause))
-    return sequence.numbers
+    const changes = await this.#installRate.share(() =>
+      installRange(this.#kv, this.#staging, group, sequence, marker, pause),
+    )
+    return { links: sequence.numbers, changes }
   }
 
-  async destroy(group: GroupId, links: readonly number[], destruction: Destruction): Promise<readonly number[]> {
+  async destroy(group: GroupId, links: readonly number[], destruction: Destruction): Promise<RangeResult> {
     const sequence = new BatchSequence(group, links)
-    await destroyRange(this.#kv, group, sequence, destruction, deletionPause(this.#sleeper))
-    return sequence.numbers
+    const changes = await destroyRange(this.#kv, group, sequence, destruction, deletionPause(this.#sleeper))
+    return { links: sequence.numbers, changes }
   }
 
   async encode(records: Uint8Array, encoding: ChunkEncoding): Promise<EncodedChunk> {

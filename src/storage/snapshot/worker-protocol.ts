@@ -45,9 +45,8 @@ export interface DestroyTask {
   readonly destruction: Destruction
 }
 
-/** `links` are the group's new batch sequence numbers; empty for an export. */
-export type TaskOutcome =
-  | { readonly ok: true; readonly links: readonly number[] }
+export type TaskOutcome<Result = void> =
+  | { readonly ok: true; readonly result: Result }
   | { readonly ok: false; readonly code: DataStoreErrorCode; readonly message: string }
 
 export type ToMain =
@@ -61,12 +60,12 @@ export type ToWorker = { readonly kind: 'credit' } | { readonly kind: 'cancel' }
 /** The initial credit, large enough to hide the latency between threads. */
 export const READ_AHEAD_CHUNKS = 8
 
-export function failed(error: unknown, action: string): TaskOutcome {
+export function failed(error: unknown, action: string): TaskOutcome<never> {
   const { code, message } = engineError(error, action)
   return { ok: false, code, message }
 }
 
-export function linksAfter(outcome: TaskOutcome): readonly number[] {
+export function resultOf<Result>(outcome: TaskOutcome<Result>): Result {
   if (!outcome.ok) throw new DataStoreError(outcome.code, outcome.message)
-  return outcome.links
+  return outcome.result
 }

@@ -9,13 +9,13 @@ import type { InstallMarker } from '../layout.ts'
 import type { GroupId } from '../log-store.ts'
 import { InstallRate } from './install-rate.ts'
 import type { Destruction } from './range-changer.ts'
-import type { SnapshotRunner } from './runner.ts'
+import type { RangeResult, SnapshotRunner } from './runner.ts'
 import { WorkerExport } from './worker-export.ts'
 import {
   type DestroyTask,
   type ExportTask,
   type InstallTask,
-  linksAfter,
+  resultOf,
   type TaskOutcome,
   type WorkerDatabase,
 } from './worker-protocol.ts'
@@ -45,7 +45,7 @@ export class WorkerRunner implements SnapshotRunner {
     return run
   }
 
-  async install(group: GroupId, links: readonly number[], marker: InstallMarker): Promise<readonly number[]> {
+  async install(group: GroupId, links: readonly number[], marker: InstallMarker): Promise<RangeResult> {
     const task: InstallTask = {
       database: this.#database,
       stagingDirectory: this.#stagingDirectory,
@@ -54,20 +54,20 @@ export class WorkerRunner implements SnapshotRunner {
       marker,
       rate: this.#installRate.memory,
     }
-    return linksAfter(await this.#installRate.share(() => this.#run('installSnapshot', task)))
+    return resultOf(await this.#installRate.share(() => this.#run<RangeResult>('installSnapshot', task)))
   }
 
-  async destroy(group: GroupId, links: readonly number[], destruction: Destruction): Promise<readonly number[]> {
+  async destroy(group: GroupId, links: readonly number[], destruction: Destruction): Promise<RangeResult> {
     const task: DestroyTask = { database: this.#database, group, links, destruction }
-    return linksAfter(await this.#run('destroyGroup', task))
+    return resultOf(await this.#run<RangeResult>('destroyGroup', task))
   }
 
   /** Runs a task whose database handle is linked to the main thread's. */
-  async #run(
+  async #run<Result>(
     name: string,
     task: ExportTask | InstallTask | DestroyTask,
     ports: readonly object[] = [],
-  ): Promise<TaskOutcome> {
+  ): Promise<TaskOutcome<Result>> {
     const server = this.#engine.serveWorker()
     const { link } = server
     const database = { ...task.database, level: { ...task.database.level, link } }

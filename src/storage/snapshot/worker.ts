@@ -19,6 +19,7 @@ import { replicatedRangesOf } from '../layout.ts'
 import { deletionPause, InstallRate, installationPause, type Sleeper } from './install-rate.ts'
 import { destroyRange, installRange } from './range-changer.ts'
 import { RangeExporter } from './range-exporter.ts'
+import type { RangeResult } from './runner.ts'
 import { FileStaging } from './staging.ts'
 import {
   type DestroyTask,
@@ -49,7 +50,6 @@ export async function exportRange(task: ExportTask): Promise<TaskOutcome> {
   let complete = false
   const outcome = await attempt('export a snapshot', task.database, async (kv) => {
     complete = await sendChunks(task, kv)
-    return []
   })
   // The port and the task result are not ordered, so the port has its own final message.
   send(task, { kind: 'end', complete, outcome }, [])
@@ -76,31 +76,31 @@ async function sendChunks(task: ExportTask, kv: KvStore): Promise<boolean> {
   }
 }
 
-export async function installSnapshot(task: InstallTask): Promise<TaskOutcome> {
+export async function installSnapshot(task: InstallTask): Promise<TaskOutcome<RangeResult>> {
   const staging = new FileStaging(task.stagingDirectory)
   return await attempt('install a snapshot', task.database, async (kv, engine) => {
     const sequence = new BatchSequence(task.group, task.links)
     const rate = new InstallRate(task.rate)
     const pause = installationPause(SLEEPER, rate)
-    await pastCorruption(engine, task.marker.range, () =>
+    const changes = await pastCorruption(engine, task.marker.range, () =>
       installRange(kv, staging, task.group, sequence, task.marker, pause, () => rate.isIdle),
     )
-    return sequence.numbers
+    return { links: sequence.numbers, changes }
   })
 }
 
-export async function destroyGroup(task: DestroyTask): Promise<TaskOutcome> {
+export async function destroyGroup(task: DestroyTask): Promise<TaskOutcome<RangeResult>> {
   return await attempt('delete the data of a group', task.database, async (kv, engine) => {
     const sequence = new BatchSequence(task.group, task.links)
-    await pastCorruption(engine, task.destruction.range, () =>
+    const changes = await pastCorruption(engine, task.destruction.range, () =>
       destroyRange(kv, task.group, sequence, task.destruction, deletionPause(SLEEPER)),
     )
-    return sequence.numbers
+    return { links: sequence.numbers, changes }
   })
 }
 
 /** Repeats a change of a range after excising a block that its deletion could not decode. */
-async function pastCorruption(engine: LevelKvStore, range: KeyRange, change: () => Promise<void>): Promise<void> {
+async function pastCorruption<T>(engine: LevelKvStore, range: KeyRange, change: () => Promise<T>): Promise<T> {
   for (;;) {
     try {
       return await change()
@@ -111,17 +111,16 @@ async function pastCorruption(engine: LevelKvStore, range: KeyRange, change: () 
   }
 }
 
-/** `run` returns the group's new batch sequence numbers. */
-async function attempt(
+async function attempt<Result>(
   action: string,
   { level, allowsUnchecksummed }: WorkerDatabase,
-  run: (kv: ChecksummedKvStore, engine: LevelKvStore) => Promise<readonly number[]>,
-): Promise<TaskOutcome> {
+  run: (kv: ChecksummedKvStore, engine: LevelKvStore) => Promise<Result>,
+): Promise<TaskOutcome<Result>> {
   try {
     const engine = await LevelKvStore.open(level)
     const kv = new ChecksummedKvStore(engine, allowsUnchecksummed)
     try {
-      return { ok: true, links: await run(kv, engine) }
+      return { ok: true, result: await run(kv, engine) }
     } finally {
       await kv.close()
     }

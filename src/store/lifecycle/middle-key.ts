@@ -1,16 +1,15 @@
-import { type DataKey, type DataStore, type KeyRange, keyBetween } from '../../storage/index.ts'
-
 /**
- * Finds the split key that divides a range into halves of similar size, without blocking the loop. A binary search over
- * the engine's size estimates narrows the range to a window, which is then scanned page by page.
+ * Finds the split key that divides a range into halves of similar uncompressed size, without blocking the loop. Samples
+ * narrow the range to a window, which is then scanned page by page.
  */
+import { type DataKey, type DataStore, type KeyRange, sampleRange } from '../../storage/index.ts'
 
 /** Target size of the window, a few dozen pages. */
 const WINDOW_BYTES = 8 * 1024 * 1024
 const PAGE_BYTES = 256 * 1024
 const PAGE_ITEMS = 1_000
-/** Each step halves the key space, so long common prefixes need many. The remaining window is scanned at any size. */
-const NARROWINGS_MAX = 200
+/** Each sample usually leaves a quarter or less. The remaining window is scanned at any size. */
+const NARROWINGS_MAX = 12
 const POSITIONS_MAX = 100_000
 
 /** Returns undefined if the range has fewer than two keys. Never returns the first key, so neither half is empty. */
@@ -18,26 +17,22 @@ export async function findMiddleKey(data: DataStore, range: KeyRange): Promise<D
   const first = await endKey(data, range, false)
   const last = await endKey(data, range, true)
   if (first === undefined || last === undefined || first === last) return undefined
-  const bytesOf = async (start: DataKey, end: DataKey): Promise<number> =>
-    (await data.approximateSize({ start, end })).bytes
-  let low = first
-  // The immediate successor of the last key.
-  const end = `${last}\0`
-  let high = end
-  // Compaction changes the estimates, so only estimates taken together are compared.
-  let within = await bytesOf(low, high)
-  for (let i = 0; i < NARROWINGS_MAX && within > WINDOW_BYTES; i++) {
-    const middle = keyBetween(low, high)
-    if (middle === undefined) break
-    const [left, right] = await Promise.all([bytesOf(first, middle), bytesOf(middle, end)])
-    if (left < right) low = middle
-    else high = middle
-    within = await bytesOf(low, high)
+  let window = range
+  // The share of the window's bytes that belongs to the lower half.
+  let part = 0.5
+  for (let i = 0; i < NARROWINGS_MAX; i++) {
+    const { bytes, strata } = await sampleRange(data, window)
+    if (bytes <= WINDOW_BYTES) break
+    let remaining = part * bytes
+    for (const stratum of strata) {
+      window = stratum
+      part = Math.min(1, remaining / Math.max(1, stratum.bytes))
+      remaining -= stratum.bytes
+      if (remaining <= 0) break
+    }
   }
-  const [before, after] = await Promise.all([bytesOf(first, low), bytesOf(high, end)])
-  const half = (before + within + after) / 2
-  const part = within > 0 ? Math.min(1, Math.max(0, (half - before) / within)) : 0.5
-  return await walk(data, { start: low, end: high }, first, part)
+  const middle = await walk(data, window, first, part)
+  return middle > first && middle < last ? middle : last
 }
 
 /** Returns the first key preceded by the fraction `part` of the range's bytes, or the last key; never `first`. */

@@ -65,7 +65,7 @@ export async function measureUsage(
   if (more && next !== undefined && first?.keys === items.length && first.prefix !== prefix) {
     const childEnd = lowerEnd(keyPrefixEnd(first.prefix), limit)
     const unread = { start: next, end: childEnd }
-    const rest = await sampleRange(data, unread, sizeOf)
+    const rest = await sampleRange(data, unread, { sizeOf })
     first.keys += rest.isEstimate ? await data.correctedKeys(shard, changedIndex, unread, rest) : rest.keys
     first.bytes += rest.bytes
     first.isEstimate = rest.isEstimate

@@ -21,8 +21,8 @@ export class AppliedView implements MachineData {
   readonly #data: DataStore
   readonly #retention: ChangeRetention
   fetched = new Map<DataKey, Uint8Array | undefined>()
-  /** The fetched keys whose previous value is unknown, because only the header was kept. */
-  truncated: ReadonlySet<DataKey> | undefined
+  /** The lengths of the fetched records of which only the header was kept. Their previous values are unknown. */
+  truncated: ReadonlyMap<DataKey, number> | undefined
   /** The bytes put since the applier last reset this. */
   writtenBytes = 0
   found: MachineData['found'] = []
@@ -58,7 +58,12 @@ export class AppliedView implements MachineData {
 
   delete(key: DataKey, revision: number, isExpired = false): void {
     if (this.#changes !== undefined) this.#captureDelete(key, revision, isExpired, this.#changes.keepsPrevious)
-    this.#data.delete(this.#group, key)
+    this.#data.delete(this.#group, key, this.#valueBytes(key))
+  }
+
+  /** The size of the key's current value, or 0 if it is neither in memory nor prefetched. */
+  #valueBytes(key: DataKey): number {
+    return this.truncated?.get(key) ?? (this.fetched.get(key) ?? this.#data.peek(key))?.length ?? 0
   }
 
   writeRun(run: SortedRun, firstRevision: number): void {
@@ -84,7 +89,7 @@ export class AppliedView implements MachineData {
   }
 
   deleteMetadata(row: DataKey): void {
-    this.#data.delete(this.#group, row)
+    this.#data.delete(this.#group, row, this.#valueBytes(row))
   }
 
   putLazily(row: LazyRow): LazyPut {
@@ -141,7 +146,7 @@ export class AppliedView implements MachineData {
     // Deletes always read the key first, except that a range delete omits previous values beyond its memory limit.
     this.#captured.push({
       change: { key, revision, value: undefined, isExpired, previous: previous?.value },
-      isKnown: previous !== undefined || this.truncated?.has(key) !== true,
+      isKnown: !withPrevious || previous !== undefined || this.truncated?.has(key) !== true,
       dueMs: undefined,
     })
   }

@@ -12,8 +12,8 @@ const SHARED_BYTES_MAX = 256 * 1024
 
 export interface CommandInputs {
   readonly fetched: Map<DataKey, Uint8Array | undefined>
-  /** The keys of which only the header was kept, although watches want their previous values. */
-  readonly truncated: Set<DataKey>
+  /** The lengths of the records of which only the header was kept. */
+  readonly truncated: Map<DataKey, number>
   readonly found: FoundKey[][]
 }
 
@@ -55,7 +55,7 @@ export class CommandInputFetcher {
 
   async #attempt(job: Job): Promise<'done' | 'wait'> {
     const { ranges, wantsPrevious } = job.needs
-    const inputs: CommandInputs = { fetched: new Map(), truncated: new Set(), found: [] }
+    const inputs: CommandInputs = { fetched: new Map(), truncated: new Map(), found: [] }
     const [first] = ranges
     if (first?.isWritten === true && wantsPrevious === true) {
       if (!this.#tryExclusive(job)) return 'wait'
@@ -65,7 +65,7 @@ export class CommandInputFetcher {
     // Sequential, so that only one read-ahead buffer is in memory.
     for (const range of ranges) {
       const { items } = await this.#scan(range, { bytesMax: Number.MAX_SAFE_INTEGER, headBytes: RECORD_HEAD_BYTES })
-      inputs.found.push(items.map(({ key, value }) => ({ key, head: value })))
+      inputs.found.push(items.map(({ key, value, valueBytes }) => ({ key, head: value, recordBytes: valueBytes })))
     }
     const interruption = await this.#fetchKeys(job, inputs)
     if (interruption === undefined && !job.isObsolete()) job.apply(inputs)
@@ -88,7 +88,7 @@ export class CommandInputFetcher {
       }
       // Copy the header, because a subarray would retain the whole value.
       fetched.set(key, new Uint8Array(record.subarray(0, RECORD_HEAD_BYTES)))
-      if (wantsPrevious) truncated.add(key)
+      truncated.set(key, record.length)
     }
     for (let from = 0; from < all.length; ) {
       if (heldBytes > SHARED_BYTES_MAX && !this.#tryExclusive(job)) return 'wait'

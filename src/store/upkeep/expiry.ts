@@ -3,8 +3,8 @@
  * Each replica rechecks the keys when applying the entry; none deletes by its own clock. The scan is skipped while no
  * key is due or the cluster does not use TTLs.
  *
- * Index entries of shards led elsewhere are skipped until this store gains a leadership. `ExpiryPruner` deletes the stale
- * entries that no leader proposes.
+ * Index entries of shards led elsewhere are skipped until this store gains a leadership. The data store prunes the
+ * stale entries that no leader proposes.
  */
 import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'
 import { FORMAT_TTL, LIMITS, ownerOfRow, type Timer } from '../../base/index.ts'

@@ -4,7 +4,7 @@
  * 1. it exceeds `raft.compactEntries` or the size limit of one log;
  * 2. its group is idle;
  * 3. all logs together exceed their share of `storage.logBytes`, or their indexes that of the memory, largest first;
- * 4. the files exceed `storage.logBytes`, or the disk is below its reserve.
+ * 4. `planSpace` says so: the files exceed `storage.logBytes`, or the disk is below its reserve.
  *
  * Unflushed entries, the tail of a merge and the entries after a running snapshot are always kept. So are those that a
  * responsive follower needs, unless it lags by several times the limits of rule 1, or they fill this store's disk.
@@ -19,6 +19,7 @@
  */
 import { DEFAULTS, isBelowReserve } from '../../base/index.ts'
 import { inconsistentShards } from '../../machine/index.ts'
+import { planSpace, type SpacePlan } from '../../storage/index.ts'
 import type { Replica } from '../replica/replica.ts'
 import { appliedPosition } from '../replica/state-record.ts'
 import { isTombstone } from '../replica/tombstone.ts'
@@ -51,7 +52,6 @@ const URGENT_PASS_MS = 1_000
 const TAIL_ENTRIES = 16
 const TAIL_BYTES_MAX = 64 * 1024
 const READ_BYTES_MAX = 1024 * 1024
-const RESERVE_MARGIN_BYTES_MAX = 256 * 1024 * 1024
 const NO_WATERMARK = Number.POSITIVE_INFINITY
 
 type Host = StoreContext & {
@@ -67,6 +67,7 @@ export class LogCompactor {
   readonly #lastAppends = new WeakMap<Replica, { readonly index: number; readonly seenMs: number }>()
   #lastPassMs = Number.NEGATIVE_INFINITY
   #writtenAtFlush = 0
+  #keepsWatermarks = true
 
   constructor(store: Host, sender: Pick<SnapshotSender, 'retainIndex'>) {
     this.#store = store
@@ -76,8 +77,13 @@ export class LogCompactor {
 
   /** Whether rule 4 applies. */
   get isUrgent(): boolean {
+    return this.#plan().shortensLogs
+  }
+
+  #plan(): SpacePlan {
     const { disk, options } = this.#store
-    return isBelowReserve(disk.state) || options.log.stats().bytes > options.logLimits.bytes
+    const log = { bytes: options.log.stats().bytes, limitBytes: options.logLimits.bytes }
+    return planSpace({ disk: disk.figures, log })
   }
 
   /** Overwrites grow the log but not the overlay, so the overlay's size alone cannot bound the unflushed entries. */
@@ -100,7 +106,8 @@ export class LogCompactor {
   applyRules(nowMs: number): void {
     const { replicas, options, disk, map, settings } = this.#store
     const inconsistent = new Set(inconsistentShards(map.map, settings.config).map(({ shard }) => shard.id))
-    const { isUrgent } = this
+    const { shortensLogs, dropsRetainedEntries } = this.#plan()
+    this.#keepsWatermarks = !dropsRetainedEntries && options.logLimits.isInMemory !== true
     this.#lastPassMs = nowMs
     const retained = new Set<Replica>()
     for (const replica of replicas.values()) this.#recordFlushed(replica)
@@ -113,7 +120,7 @@ export class LogCompactor {
         this.#keepNewest(replica, LOG_BYTES_ENOUGH, this.#watermark(replica))
       } else {
         this.#limit(replica)
-        if (this.#isIdle(replica, nowMs) || isUrgent) this.#trim(replica, 'to-watermark')
+        if (this.#isIdle(replica, nowMs) || shortensLogs) this.#trim(replica, 'to-watermark')
       }
     }
     const { bytes } = options.logLimits
@@ -149,12 +156,7 @@ export class LogCompactor {
   }
 
   #watermark(replica: Replica): number {
-    const { disk, options } = this.#store
-    const { bytes, isInMemory } = options.logLimits
-    // The margin frees the entries before they make the store reject writes.
-    const marginBytes = Math.min(bytes * RETAINED_SHARE, RESERVE_MARGIN_BYTES_MAX)
-    const isNearReserve = disk.figures && disk.figures.availableBytes < disk.figures.reserveBytes + marginBytes
-    return isInMemory || isNearReserve || isBelowReserve(disk.state) ? NO_WATERMARK : this.#watermarks.indexOf(replica)
+    return this.#keepsWatermarks ? this.#watermarks.indexOf(replica) : NO_WATERMARK
   }
 
   #isIdle(replica: Replica, nowMs: number): boolean {

@@ -1,5 +1,5 @@
 import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'
-import { alignedDelayMs, type Timer } from '../../base/index.ts'
+import { alignedDelayMs, isBelowReserve, type Timer } from '../../base/index.ts'
 import { DataStoreError, type RangeSize, type SpaceContext } from '../../storage/index.ts'
 import { corruptionIn } from '../replica/corruption.ts'
 import { SamplingThreshold } from '../replica/load-meter.ts'
@@ -73,7 +73,7 @@ export class Maintenance {
       ranges: () =>
         [...store.replicas.values()]
           .filter(({ group, isInitialised }) => group !== PLACEMENT_SHARD && isInitialised)
-          .map(({ shard, changedIndex }) => ({ range: shard, version: changedIndex })),
+          .map(({ shard }) => shard),
       hasDamagedReplicas: () => store.damaged.size > 0,
     }
   }
@@ -226,6 +226,9 @@ export class Maintenance {
       await new Promise<void>((written) => loop.writeSoon(written))
     }
     if (this.#stopped) return STOPPING
+    // Pruning writes tombstones, so a full disk leaves it to the slower background pass.
+    if (!isBelowReserve(this.#store.disk.state)) await data.pruneExpiryIndex()
+    if (this.#stopped) return STOPPING
     return (await data.compact(this.#space)) ?? (hasMore ? LOG_UNFINISHED : undefined)
   }
 
@@ -250,9 +253,7 @@ export class Maintenance {
   #startEstimate(nowMs: number): void {
     if (this.#estimating !== undefined) return
     this.#lastEstimateMs = nowMs
-    const { data, logger } = this.#store.options
-    // A size scan can start a compaction, so the data store must know the disk before the first one.
-    if (!this.#isSized) data.reclaim(this.#space)
+    const { logger } = this.#store.options
     this.#estimating = this.#estimate()
       .then(() => {
         this.#isSized = true

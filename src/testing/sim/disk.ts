@@ -7,6 +7,7 @@ import { crc32 } from 'node:zlib'
 import { assert, FORMAT_FIRST, type SeededRandom } from '../../base/index.ts'
 import {
   DataStoreError,
+  type DiskSpace,
   type FaultyOperation,
   type File,
   type FileSystem,
@@ -53,6 +54,11 @@ export class SimulatedDisk {
   isSetBack = false
   /** The number of errors injected into the current process, which justify its exit. */
   errorsInjected = 0
+  /** The space that other programs take on a disk with a capacity. */
+  otherBytes = 0
+  /** The bytes that each compaction rewrote, and the free space at that time. */
+  readonly compactions: { readonly rewrittenBytes: number; readonly availableBytes: number }[] = []
+  readonly #capacityBytes: number | undefined
   readonly #random: SeededRandom
   readonly #counts: FaultCounts
   #files: MemoryFiles
@@ -71,7 +77,9 @@ export class SimulatedDisk {
   /** The directory's format marker. */
   #format = FORMAT_FIRST
 
-  constructor(random: SeededRandom, counts: FaultCounts) {
+  /** With a capacity, the disk reports its free space, and its engine keeps garbage until a compaction. */
+  constructor(random: SeededRandom, counts: FaultCounts, capacityBytes?: number) {
+    this.#capacityBytes = capacityBytes
     this.#random = random
     this.#counts = counts
     this.#files = this.#newFiles()
@@ -179,6 +187,13 @@ export class SimulatedDisk {
 
   get usedBytes(): number {
     return this.#files.usedBytes
+  }
+
+  get space(): DiskSpace | undefined {
+    const capacityBytes = this.#capacityBytes
+    if (capacityBytes === undefined) return undefined
+    const usedBytes = this.otherBytes + this.usedBytes + this.#data.bytesIn({ start: '', end: '\uffff' })
+    return { capacityBytes, availableBytes: capacityBytes - usedBytes }
   }
 
   /** Returns a file system for this process, which stops working when the process dies. */
@@ -372,6 +387,11 @@ export class SimulatedDisk {
         process.arrival(this.#latencyUs(), () => this.#committing.shift()?.())
       },
       fault: () => this.#dataFault(),
+      onCompaction:
+        this.#capacityBytes === undefined
+          ? undefined
+          : (rewrittenBytes) =>
+              this.compactions.push({ rewrittenBytes, availableBytes: this.space?.availableBytes ?? 0 }),
     }
   }
 

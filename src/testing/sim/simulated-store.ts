@@ -27,6 +27,8 @@ export interface StoreSettings {
   readonly logLimits: LogLimits
   readonly segmentBytes: number
   readonly overlayBytes: number
+  /** See `SimulatedDisk`. */
+  readonly capacityBytes?: number
   /** Set if replicas are compared continuously. */
   readonly consistencyIntervalMs?: number | undefined
 }
@@ -163,6 +165,7 @@ export class SimulatedStore {
         openLog: () => openSegmentLog({ files, segmentBytes, random, logger: silentLogger }),
         logLimits: this.#settings.logLimits,
         engine: { kind: 'memory', disk: disk.data },
+        ...(disk.space !== undefined && { space: async () => disk.space }),
         formatMark: disk.markOf(process),
         generations: disk.generationsOf(process),
         cluster: disk.clusterOf(process),

@@ -123,8 +123,9 @@ export class World {
 
   /** A store with an empty disk that does not run yet. */
   addStore(id: string): SimulatedStore {
-    const disk = new SimulatedDisk(new SeededRandom(this.settings.seed, `disk ${id}`), this.counts)
-    const store = new SimulatedStore(id, disk, this.network, this.settings.cluster, {
+    const { seed, cluster } = this.settings
+    const disk = new SimulatedDisk(new SeededRandom(seed, `disk ${id}`), this.counts, cluster.capacityBytes)
+    const store = new SimulatedStore(id, disk, this.network, cluster, {
       newProcess: (name) => this.#newProcess(name),
       onEvent: (from, event) => this.#onStoreEvent(from, event),
       onUp: (up) => this.log(up.id, 'is up'),

@@ -116,7 +116,6 @@ for (const engine of engines) {
         const options = { ...EVERYTHING, reverse: true, itemsMax: 1, bytesMax: 100, keysOnly: false }
         const last = await store.scan(options)
         assert.deepEqual([last.items.map((item) => item.key), last.more], [['b\u00ff'], true], where)
-        assert.equal((await store.approximateSize(EVERYTHING)).keys, 3, where)
         assert.equal((await store.scanSize(EVERYTHING, 1, 1000)).keys, 3, where)
         assert.deepEqual((await rowsIn(store, EXPIRY_INDEX)).map(readExpiryRowKey), [
           { dueMs: 1097, key: 'a' },

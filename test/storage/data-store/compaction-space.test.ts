@@ -5,15 +5,17 @@ import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
 import type { DiskStats } from '../../../src/base/index.ts'
-import { CompactionBudget } from '../../../src/storage/engines/compaction-budget.ts'
-import { RangeCompactor } from '../../../src/storage/engines/range-compactor.ts'
+import { LevelKvStore } from '../../../src/storage/engines/level/index.ts'
 import { readPages } from '../../../src/storage/engines/read-pages.ts'
 import type { EngineIterator, KvStore } from '../../../src/storage/kv-store.ts'
 import { DATA_RANGE, engineKey, stateKey } from '../../../src/storage/layout.ts'
 import { RangeExporter } from '../../../src/storage/snapshot/range-exporter.ts'
 import { SnapshotVerifier } from '../../../src/storage/snapshot/verifier.ts'
+import { RangeCompactor } from '../../../src/storage/space/range-compactor.ts'
+import { missingBytes, outputBytes } from '../../../src/storage/space/space-policy.ts'
+import { poll } from '../../../tools/dev/cluster/poll.ts'
 import { testClock } from './clock.ts'
-import { bytes, openKv, temporaryDirectory, withCode } from './support.ts'
+import { bytes, openKv, openStore, temporaryDirectory, withCode } from './support.ts'
 
 const MiB = 1024 * 1024
 const VALUE_BYTES = 64 * 1024
@@ -32,16 +34,13 @@ function tableMiB(directory: string): number {
   return Math.round(tables.reduce((total, name) => total + statSync(path.join(directory, name)).size, 0) / MiB)
 }
 
-/** Returns a compactor for a disk just above its reserve. */
 async function fill(kv: KvStore): Promise<RangeCompactor> {
   const batch = kv.batch()
   batch.put(stateKey(2), bytes('state'))
   for (let i = 0; i < KEYS; i++) batch.put(engineKey(`k${i}`), randomBytes(VALUE_BYTES))
   await batch.write()
   await kv.settle()
-  const budget = new CompactionBudget(() => diskWith(41))
-  budget.update([{ ...DATA_RANGE, bytes: 3 * MiB, garbageBytes: 0 }], () => 22 * MiB)
-  return new RangeCompactor(kv, testClock, (error) => assert.fail(String(error)), budget)
+  return new RangeCompactor(kv, testClock, (error) => assert.fail(String(error)))
 }
 
 for (const kind of ['classic-level', 'rocksdb'] as const) {
@@ -59,10 +58,7 @@ for (const kind of ['classic-level', 'rocksdb'] as const) {
     const batch = kv.batch()
     batch.delete(engineKey('k9'))
     await batch.write()
-    const compaction = compactor.compactNext(DATA_RANGE)
-    const { temporaryBytes } = compactor
-    await compaction
-    assert.deepEqual([temporaryBytes, compactor.temporaryBytes], [5 * MiB, 0])
+    await compactor.compact(DATA_RANGE)
     assert.equal(tableMiB(directory), 3)
 
     while (!verifier.complete) await receive()
@@ -72,16 +68,48 @@ for (const kind of ['classic-level', 'rocksdb'] as const) {
 
 test("near the reserve, tables that a reader retained during LevelDB's own compaction are deleted", async (t) => {
   const directory = temporaryDirectory()
-  const kv = await openKv({ kind: 'classic-level', directory })
-  t.after(() => kv.close())
-  const compactor = await fill(kv)
+  const open = t.mock.method(LevelKvStore, 'open')
+  const store = await openStore({ kind: 'classic-level', directory })
+  t.after(() => store.close())
+  const kv = (await open.mock.calls[0]?.result) ?? assert.fail('LevelDB is not open')
+  await fill(kv)
   const reader = kv.iterate(DATA_RANGE, { reverse: false, keysOnly: true, pageBytes: MiB })
   await fill(kv)
   await kv.compact(DATA_RANGE)
   await reader.close()
   const retainedMiB = tableMiB(directory)
-  await compactor.deleteObsoleteTables()
-  assert.equal(retainedMiB - tableMiB(directory), 3)
+  const compact = t.mock.method(kv, 'compact')
+  await poll('the tables to be deleted', 20_000, () => {
+    store.reclaim({
+      disk: () => diskWith(42),
+      ranges: () => [{ start: '', end: undefined }],
+      hasDamagedReplicas: () => false,
+    })
+    return retainedMiB - tableMiB(directory) === 3
+  })
+  assert.equal(compact.mock.callCount(), 0)
+})
+
+test('a running compaction reports the space that it may take', async (t) => {
+  const store = await openStore({ kind: 'classic-level', directory: temporaryDirectory() })
+  t.after(() => store.close())
+  for (let i = 0; i < KEYS; i++) store.put(2, `k${i}`, randomBytes(VALUE_BYTES))
+  store.setState(2, bytes('state'))
+  await store.flush()
+  const context = {
+    disk: () => diskWith(60),
+    ranges: () => [{ start: '', end: undefined }],
+    hasDamagedReplicas: () => false,
+  }
+  await store.compact(context)
+  const reported: number[] = []
+  t.mock.method(
+    LevelKvStore.prototype,
+    'compact',
+    async () => void reported.push(Math.round(store.compactingBytes / MiB)),
+  )
+  await store.compact(context)
+  assert.deepEqual([...reported, store.compactingBytes], [5, 0])
 })
 
 test('a long read yields no page from an iterator that skipped unreadable data', async () => {
@@ -125,28 +153,18 @@ test('verifying a LevelDB iterator reports the blocks that it skipped, and reads
 })
 
 test('a compaction needs room for the live data in and around its range, whatever garbage lies elsewhere', () => {
-  let disk = diskWith(20)
-  const budget = new CompactionBudget(() => disk)
-  const removed = { start: 'a', end: 'b', bytes: 300 * MiB, garbageBytes: 300 * MiB }
-  const live = { start: 'b', end: 'c', bytes: 60 * MiB, garbageBytes: 10 * MiB }
-  assert.equal(budget.missingBytes(removed), Number.POSITIVE_INFINITY, 'nothing is known before the first survey')
-  budget.update([removed, live], () => 22 * MiB)
-  assert.equal(budget.missingBytes(removed), 4 * MiB)
-  assert.equal(budget.missingBytes(live), 32 * MiB)
-  assert.equal(budget.missingBytes(removed, true), 304 * MiB, 'garbage that a snapshot retains is rewritten')
-  disk = diskWith(55)
-  assert.equal(budget.missingBytes(removed), 0)
-  assert.equal(budget.missingBytes(live), 7 * MiB, 'a quarter of the reserve is left for concurrent writes')
+  const missingMiB = (availableMiB: number, rangeMiB: number, engineMiB: number): number => {
+    const output = outputBytes({ rangeBytes: rangeMiB * MiB, overlapBytes: 22 * MiB, engineBytes: engineMiB * MiB })
+    return Math.max(0, missingBytes(diskWith(availableMiB), output, false)) / MiB
+  }
+  assert.equal(missingMiB(20, 0, 50), 4)
+  assert.equal(missingMiB(20, 50, 50), 32)
+  assert.equal(missingMiB(20, 300, 360), 304, 'garbage that a snapshot retains is rewritten')
+  assert.equal(missingMiB(55, 0, 50), 0)
+  assert.equal(missingMiB(55, 50, 50), 7, 'a quarter of the reserve is left for concurrent writes')
 })
 
 test('a compaction beside a snapshot leaves the half of the reserve whose use would end a backup', () => {
-  const missingBytes = [false, true].map((hasUndoLog) => {
-    const budget = new CompactionBudget(
-      () => diskWith(30),
-      () => hasUndoLog,
-    )
-    budget.update([{ ...DATA_RANGE, bytes: 20 * MiB, garbageBytes: 0 }], () => 0)
-    return budget.missingBytes(DATA_RANGE)
-  })
-  assert.deepEqual(missingBytes, [0, 12 * MiB])
+  const missing = [false, true].map((hasUndoLog) => Math.max(0, missingBytes(diskWith(30), 22 * MiB, hasUndoLog)))
+  assert.deepEqual(missing, [0, 12 * MiB])
 })

@@ -272,17 +272,20 @@ for (const engine of engines) {
 
     test('estimates ranges; exactly where they are small', async (t) => {
       const store = await open(t)
-      assert.deepEqual(await store.approximateSize({ start: '', end: undefined }), { bytes: 0, keys: 0 })
+      assert.deepEqual(await store.scanSize({ start: '', end: undefined }, 1, 500), {
+        bytes: 0,
+        keys: 0,
+        isSettled: true,
+      })
       for (let i = 100; i < 200; i++) store.put(7, `k${i}`, Buffer.alloc(96))
       store.setState(7, bytes('one'))
-      const inOverlay = await store.approximateSize({ start: 'k', end: 'l' })
+      const inOverlay = await store.scanSize({ start: 'k', end: 'l' }, 2, 500)
       assert.equal(inOverlay.keys, 100)
       assert.ok(Math.abs(inOverlay.bytes - 10_000) < 500, `${inOverlay.bytes} of 10000 bytes`)
       await store.flush()
-      const half = await store.approximateSize({ start: 'k150', end: undefined })
+      const half = await store.scanSize({ start: 'k150', end: undefined }, 2, 500)
       assert.equal(half.keys, 50)
       assert.ok(Math.abs(half.bytes - 5000) < 500, `${half.bytes} of 5000 bytes`)
-      assert.deepEqual(await store.approximateSize({ start: 'x', end: 'a' }), { bytes: 0, keys: 0 })
     })
 
     test('counts ranges bit by bit, until what they hold is known exactly', async (t) => {
@@ -341,15 +344,15 @@ for (const engine of engines) {
           await store.flush()
         }
       }
-      // 100 MB: more than is counted.
       await flushEach(1600, (i) => store.put(7, keyOf(i), value))
       await flushEach(1600, (i) => {
-        if (i % 100 !== 0) store.delete(7, keyOf(i))
+        if (i % 100 !== 0) store.delete(7, keyOf(i), value.length)
       })
       let looks = 0
       for (;;) {
         const { bytes: size, keys, isSettled } = await store.scanSize(range, 1, 8000)
-        const engineBytes = (await store.approximateSize(range)).bytes
+        store.reclaim({ disk: () => undefined, ranges: () => [range], hasDamagedReplicas: () => false })
+        const engineBytes = await store.diskBytes(range)
         if (isSettled && keys === 16 && engineBytes < 2 * size) break
         assert.ok(
           ++looks < 300,

@@ -6,8 +6,10 @@ import { METADATA_DEDUP, metadataRowOf } from '../../../src/base/index.ts'
 import { expiryRowKey } from '../../../src/storage/data-keys.ts'
 import { MemoryKvStore } from '../../../src/storage/engines/memory/index.ts'
 import { type DataStore, MemoryDisk } from '../../../src/storage/index.ts'
+import { ChecksummedKvStore } from '../../../src/storage/integrity/checksummed-kv-store.ts'
 import { engineKey } from '../../../src/storage/layout.ts'
 import { ExpiryIndex } from '../../../src/storage/overlay/expiry-index.ts'
+import { RangeLedger } from '../../../src/storage/space/range-ledger.ts'
 import { withVirtualTime } from '../../store/virtual-time.ts'
 import { countReads, describeIndex, expiring, indexEntries, openCountable as open, transfer } from './records.ts'
 import { bytes, engines, openStore } from './support.ts'
@@ -55,7 +57,7 @@ test('a corrupt record is removed with its range, and its entry is pruned', asyn
   await store.destroyGroup(7, RANGE)
   assert.deepEqual(await store.getMany(['a', 'b', 'c']), [undefined, undefined, undefined])
   assert.deepEqual(await describeIndex(store), ['b@5'])
-  await store.pruneExpiryIndex(await indexEntries(store))
+  await store.pruneExpiryIndex()
   assert.deepEqual(await describeIndex(store), [])
 })
 
@@ -91,16 +93,19 @@ for (const engine of engines) {
     await write(store, ['b'], expiring(6))
     // A crash would restore this record.
     store.delete(7, 'e')
-    assert.equal(await store.pruneExpiryIndex(await indexEntries(store)), 8)
+    await store.pruneExpiryIndex()
     assert.deepEqual(await describeIndex(store), ['a@5', 'e@5', `${dedup('a')}@5`, 'b@6'])
   })
 }
 
-test('pruning stops early at large records, and keeps the entries that it has not checked', async () => {
-  const store = await open()
+test('pruning reads large records a few at a time, and keeps the entries that it has not checked', async () => {
+  const disk = new MemoryDisk()
+  const store = await open(disk)
   await write(store, keysOf('a', 12), expiring(5, 'x'.repeat(512 * 1024)))
-  assert.equal(await store.pruneExpiryIndex(await indexEntries(store)), 10)
-  assert.equal((await indexEntries(store)).length, 12)
+  const kv = new ChecksummedKvStore(new MemoryKvStore(disk), false)
+  const index = new ExpiryIndex(kv, new RangeLedger(), () => assert.fail())
+  const { checked, deleted } = await index.prune(await indexEntries(store))
+  assert.deepEqual([checked, deleted, (await indexEntries(store)).length], [10, 0, 12])
 })
 
 for (const writer of ['a flush', 'an installation']) {
@@ -112,7 +117,6 @@ for (const writer of ['a flush', 'an installation']) {
       const store = await open(new MemoryDisk({ schedule: (commit) => setImmediate(() => setImmediate(commit)) }))
       await write(store, ['a', 'x'], expiring(5))
       await write(store, ['a', 'x'], bytes('no TTL'))
-      const entries = await indexEntries(store)
       const writing = writer === 'a flush' ? write(store, ['a'], expiring(5)) : transfer(from, store, 7, RANGE)
       let isWritten = false
       const written = writing.then(() => {
@@ -120,7 +124,7 @@ for (const writer of ['a flush', 'an installation']) {
       })
       for (let i = 0; i < turns; i++) await nextTurn()
       isDone = isWritten
-      await Promise.all([store.pruneExpiryIndex(entries), written])
+      await Promise.all([store.pruneExpiryIndex(), written])
       assert.deepEqual(await describeIndex(store), ['a@5'], `after ${turns} turns`)
     }
   })
@@ -129,7 +133,7 @@ for (const writer of ['a flush', 'an installation']) {
 test('a write waits for a running deletion, because an engine may reorder concurrent batches', async () => {
   const commits: (() => void)[] = []
   const disk = new MemoryDisk({ schedule: (commit) => commits.push(commit) })
-  const index = new ExpiryIndex(new MemoryKvStore(disk), () => assert.fail())
+  const index = new ExpiryIndex(new MemoryKvStore(disk), new RangeLedger(), () => assert.fail())
   const entry = expiryRowKey(5, 'a')
   const pruned = index.prune([entry])
   await nextTurn()

@@ -156,7 +156,7 @@ test('a lazy row counts as memory until its delete is covered, and other reads d
   subject.cover(1)
   assert.equal(store.overlayBytes, before + 100)
   await Promise.all([subject.keys(EVERYTHING), subject.keys(EXPIRY_INDEX), store.getMany(['1'])])
-  await store.approximateSize(EVERYTHING)
+  await store.scanSize(EVERYTHING, 1, 100)
   subject.delete(1, rowOf(1, 0))
   subject.cover(1)
   assert.equal(store.overlayBytes, before)

@@ -108,8 +108,6 @@ test('LevelDB gives back the space of what was overwritten when a view has close
     for (const key of KEYS) store.put(GROUP, key, Buffer.alloc(50_000, round))
     store.setState(GROUP, bytes(`${round}`))
     await store.flush()
-    // Counting the records is what notices that much of what it passes is dead, and has it compacted.
-    await store.scanSize({ start: '', end: undefined }, round, 10_000)
     return usedBytes(path.join(directory, 'level'))
   }
   await rewrite(0)

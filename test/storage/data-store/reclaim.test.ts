@@ -2,12 +2,22 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { describe, type TestContext, test } from 'node:test'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { metadataRowKey } from '../../../src/storage/data-keys.ts'
-import { SizeScanner } from '../../../src/storage/engines/size-scanner.ts'
-import { type DataStore, DataStoreError, metadataRowsOf, type SpaceContext } from '../../../src/storage/index.ts'
+import { readAll } from '../../../src/storage/engines/read-all.ts'
+import {
+  type DataStore,
+  DataStoreError,
+  MemoryDisk,
+  metadataRowsOf,
+  openDataStore,
+  type SpaceContext,
+} from '../../../src/storage/index.ts'
 import { ChecksummedKvStore } from '../../../src/storage/integrity/checksummed-kv-store.ts'
+import { LEDGER_RANGE } from '../../../src/storage/layout.ts'
 import { poll } from '../../../tools/dev/cluster/poll.ts'
-import { bytes, engines, openStore, temporaryDirectory } from './support.ts'
+import { testClock } from './clock.ts'
+import { bytes, engines, openKv, openStore, temporaryDirectory } from './support.ts'
 
 const MiB = 1024 * 1024
 const ALL = { start: '', end: undefined }
@@ -20,14 +30,14 @@ const KEYS = 64
 function contextOf(ranges: readonly (typeof LEFT | typeof RIGHT)[], availableBytes = 15 * MiB): SpaceContext {
   return {
     disk: () => ({ capacityBytes: 20 * MiB, availableBytes, reserveBytes: 0, state: 'ample' }),
-    ranges: () => ranges.map((range) => ({ range, version: 1 })),
+    ranges: () => ranges,
     hasDamagedReplicas: () => false,
   }
 }
 
 async function write(store: DataStore, group: number, prefix: string, value: Uint8Array | undefined, step = 1) {
   for (let i = 0; i < KEYS; i += step) {
-    if (value === undefined) store.delete(group, `${prefix}${i}`)
+    if (value === undefined) store.delete(group, `${prefix}${i}`, VALUE.length)
     else store.put(group, `${prefix}${i}`, value)
   }
   store.setState(group, bytes('state'))
@@ -36,7 +46,7 @@ async function write(store: DataStore, group: number, prefix: string, value: Uin
 
 function reclaimed(store: DataStore, context: SpaceContext, isDone: () => Promise<boolean>): Promise<unknown> {
   return poll('the space to return', 20_000, async () => {
-    for (const { range, version } of context.ranges()) await store.scanSize(range, version, 1_000)
+    for (const range of context.ranges()) await store.scanSize(range, 1, 1_000)
     store.reclaim(context)
     return await isDone()
   })
@@ -49,38 +59,6 @@ test('a shard with more live data than the disk has room for is compacted in sli
   for (let i = 0; i < 36; i++) await write(store, 2, `a${i}/`, undefined, 8)
   assert.equal(await store.compact(contextOf([LEFT], 30 * MiB)), undefined)
   assert.ok((await store.diskBytes(ALL)) < 32 * MiB)
-})
-
-test('rows that all replicas share are recounted only after many of them have changed', async (t) => {
-  const store = await openStore({ kind: 'classic-level', directory: temporaryDirectory() })
-  t.after(() => store.close())
-  const scan = t.mock.method(SizeScanner.prototype, 'advance')
-  const scansAfterWriting = async (prefix: string, step: number) => {
-    await write(store, 2, prefix, VALUE.subarray(0, 4096), step)
-    scan.mock.resetCalls()
-    for (let survey = 0; survey < 2; survey++) await store.compact(contextOf([LEFT, RIGHT]))
-    return scan.mock.callCount()
-  }
-  const row = metadataRowKey('a\0\x01')
-  assert.ok((await scansAfterWriting(row, 1)) > 0)
-  assert.equal(await scansAfterWriting('a', 1), 0)
-  assert.equal(await scansAfterWriting(row, KEYS), 0)
-  assert.ok((await scansAfterWriting(row, 4)) > 0)
-})
-
-test('a survey of many shards counts more of the shared rows, because it is rare', async (t) => {
-  const store = await openStore({ kind: 'classic-level', directory: temporaryDirectory() })
-  t.after(() => store.close())
-  for (let i = 0; i < 4_500; i++) store.put(2, metadataRowKey(`a\0\x01${i}`), VALUE.subarray(0, 100))
-  await write(store, 2, 'a', undefined)
-  await store.compact(contextOf([LEFT, RIGHT]))
-  await write(store, 2, metadataRowKey('b\0\x01'), VALUE.subarray(0, 100))
-  const shards = Array.from({ length: 400 }, (_, i) => ({ start: `k${1_000 + i}`, end: `k${1_001 + i}` }))
-  const scan = t.mock.method(SizeScanner.prototype, 'advance')
-  store.reclaim(contextOf(shards))
-  const isCounted = async () => (await scan.mock.calls.at(-1)?.result)?.isWhole
-  await poll('the rows are counted', 5_000, isCounted)
-  assert.ok(scan.mock.callCount() >= 4)
 })
 
 for (const engine of engines.filter(({ name }) => name === 'classic-level' || name === 'rocksdb')) {
@@ -105,6 +83,30 @@ for (const engine of engines.filter(({ name }) => name === 'classic-level' || na
       t.after(() => store.close())
       await reclaimed(store, contextOf([RIGHT]), async () => (await store.diskBytes(ALL)) < 1.1 * MiB)
       assert.deepEqual(await store.getMany(['a1', 'x1']), [undefined, VALUE])
+    })
+
+    test('the space of a replica that an earlier release removed returns', async (t) => {
+      const place = engine.place()
+      const before = await filled(t, place)
+      await before.destroyGroup(2, LEFT)
+      await before.close()
+      const kv = await openKv(place)
+      const batch = kv.batch()
+      for (const [key] of await readAll(kv, LEDGER_RANGE)) batch.delete(key)
+      await batch.write().finally(() => kv.close())
+      const store = await openStore(place)
+      t.after(() => store.close())
+      await reclaimed(store, contextOf([RIGHT]), async () => (await store.diskBytes(ALL)) < 1.1 * MiB)
+    })
+
+    test('the space of deleted keys returns after a restart', async (t) => {
+      const place = engine.place()
+      const before = await filled(t, place)
+      await write(before, 2, 'a', undefined)
+      await before.close()
+      const store = await openStore(place)
+      t.after(() => store.close())
+      await reclaimed(store, contextOf([LEFT, RIGHT]), async () => (await store.diskBytes(ALL)) < 1.1 * MiB)
     })
 
     test('the space of deleted keys and metadata rows returns', async (t) => {
@@ -183,3 +185,59 @@ for (const engine of engines.filter(({ name }) => name === 'classic-level' || na
     })
   })
 }
+
+test('a compaction that is requested while the store closes does not use the engine', async () => {
+  const store = await openStore({ kind: 'classic-level', directory: temporaryDirectory() })
+  await store.close()
+  assert.equal(await store.compact(contextOf([LEFT])), 'the store is stopping')
+})
+
+describe('an engine whose snapshots retain garbage', () => {
+  /** Calls `reclaim` once per virtual second. A new view opens each time, and the previous one then closes. */
+  async function compactionsBesideViews(
+    availableMiB: number,
+    change: (store: DataStore) => Promise<void>,
+  ): Promise<{ compactions: number; diskMiB: number }> {
+    let compactions = 0
+    let nowMs = 0
+    const disk = new MemoryDisk({ onCompaction: (rewrittenBytes) => (compactions += Number(rewrittenBytes > MiB)) })
+    const clock = { ...testClock, nowMs: () => nowMs }
+    const store = await openDataStore({
+      engine: { kind: 'memory', disk },
+      overlayBytes: 32 * MiB,
+      clock,
+      onFatal: assert.ifError,
+    })
+    for (let i = 0; i < 4; i++) await write(store, 2, `a${i}/`, VALUE)
+    let view = store.pin(LEFT)
+    await change(store)
+    const figures = {
+      capacityBytes: 100 * MiB,
+      availableBytes: availableMiB * MiB,
+      reserveBytes: 10 * MiB,
+      state: 'full',
+    } as const
+    for (; nowMs < 60_000; nowMs += 1_000) {
+      store.reclaim({ ...contextOf([LEFT]), disk: () => figures })
+      await nextTurn()
+      const previous = view
+      view = store.pin(LEFT)
+      await previous.close()
+    }
+    const diskMiB = Math.round((await store.diskBytes(ALL)) / MiB)
+    await store.close()
+    return { compactions, diskMiB }
+  }
+
+  test('overlapping views let an unchanged range be compacted once', async () => {
+    assert.equal((await compactionsBesideViews(9, async () => {})).compactions, 1)
+  })
+
+  test('a compaction beside a view needs room for the garbage too', async () => {
+    const deleteAll = async (store: DataStore): Promise<void> => {
+      for (let i = 0; i < 4; i++) await write(store, 2, `a${i}/`, undefined)
+    }
+    assert.equal((await compactionsBesideViews(5, deleteAll)).diskMiB, 4)
+    assert.equal((await compactionsBesideViews(9, deleteAll)).diskMiB, 0)
+  })
+})

@@ -43,10 +43,14 @@ export async function describeIndex(store: DataStore): Promise<string[]> {
   return (await indexEntries(store)).map(readExpiryRowKey).map(({ key, dueMs }) => `${key}@${dueMs}`)
 }
 
-/** Opens a store whose reads can be counted. Its clock stands still, because it would read a slow page again. */
+/** Opens a store whose reads can be counted. */
 export function openCountable(disk = new MemoryDisk()): Promise<DataStore> {
-  const clock = { ...testClock, nowMs: () => 0 }
-  return openDataStore({ engine: { kind: 'memory', disk }, overlayBytes: 32 << 20, clock, onFatal: assert.ifError })
+  return openDataStore({
+    engine: { kind: 'memory', disk },
+    overlayBytes: 32 << 20,
+    clock: testClock,
+    onFatal: assert.ifError,
+  })
 }
 
 /** Counts the records and iterator pages that all memory engines read until the test ends. */

@@ -55,7 +55,11 @@ test('a run is built only when it is read or flushed, and counts as memory until
   assert.equal(store.peek('k105')?.length, 1000)
   assert.deepEqual(built, [5])
   assert.ok(store.overlayBytes > run.bytes)
-  assert.deepEqual(await store.approximateSize({ start: 'k200', end: undefined }), { bytes: run.bytes / 2, keys: 100 })
+  assert.deepEqual(await store.scanSize({ start: 'k200', end: undefined }, 1, 100), {
+    bytes: run.bytes / 2,
+    keys: 100,
+    isSettled: false,
+  })
   await flush(store)
   assert.equal(built.length, 1 + KEYS.length)
   assert.equal(store.overlayBytes, 0)

@@ -5,11 +5,10 @@ import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
 import { expiryRowKey } from '../../../src/storage/data-keys.ts'
-import { CompactionBudget } from '../../../src/storage/engines/compaction-budget.ts'
 import { LevelKvStore } from '../../../src/storage/engines/level/index.ts'
 import { WriteThrottle } from '../../../src/storage/engines/level/write-throttle.ts'
-import { RangeCompactor } from '../../../src/storage/engines/range-compactor.ts'
 import { engineKey, stateKey } from '../../../src/storage/layout.ts'
+import { RangeCompactor } from '../../../src/storage/space/range-compactor.ts'
 import { testClock } from './clock.ts'
 import { temporaryDirectory } from './support.ts'
 
@@ -39,10 +38,9 @@ test('a range compaction ends although new tables keep arriving with later expir
     mark = run
     return { cancel: () => {} }
   }
-  const budget = new CompactionBudget(() => undefined)
-  const compactor = new RangeCompactor(kv, { ...testClock, after }, (error) => assert.fail(String(error)), budget)
+  const compactor = new RangeCompactor(kv, { ...testClock, after }, (error) => assert.fail(String(error)))
   let isDone = false
-  const compaction = compactor.compactNext({ start: engineKey('4'), end: engineKey('8') }).then(() => (isDone = true))
+  const compaction = compactor.compact({ start: engineKey('4'), end: engineKey('8') }).then(() => (isDone = true))
   while (!isDone && steps() < 10) {
     await write(1_000)
     mark?.()

@@ -3,11 +3,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ClassicLevel } from 'classic-level'
 import { expiryRowKey } from '../../../src/storage/data-keys.ts'
-import { CompactionBudget } from '../../../src/storage/engines/compaction-budget.ts'
 import { LevelKvStore } from '../../../src/storage/engines/level/index.ts'
 import { WriteThrottle } from '../../../src/storage/engines/level/write-throttle.ts'
-import { RangeCompactor } from '../../../src/storage/engines/range-compactor.ts'
 import { DATA_RANGE, engineKey, topKey } from '../../../src/storage/layout.ts'
+import { RangeCompactor } from '../../../src/storage/space/range-compactor.ts'
 import { testClock } from './clock.ts'
 import { temporaryDirectory } from './support.ts'
 
@@ -76,14 +75,9 @@ test('ever lower keys are deleted while a range is compacted, and a failure of t
     return fatal
   }
   const after = (_delayMs: number, run: () => void) => testClock.after(0, run)
-  const compactor = new RangeCompactor(
-    kv,
-    { ...testClock, after },
-    onWriteFailed,
-    new CompactionBudget(() => undefined),
-  )
+  const compactor = new RangeCompactor(kv, { ...testClock, after }, onWriteFailed)
   const timeout = testClock.after(5_000, () => finish())
-  await assert.rejects(compactor.compactNext({ start: engineKey('a'), end: engineKey('b') }), fatal)
+  await assert.rejects(compactor.compact({ start: engineKey('a'), end: engineKey('b') }), fatal)
   timeout.cancel()
   assert.deepEqual(deleted.slice(2), [0, 1, 2].map(topKey))
 })

@@ -181,7 +181,7 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   {
     id: 'let new tables prolong a range compaction',
     area: 'data store',
-    file: 'src/storage/engines/range-compactor.ts',
+    file: 'src/storage/space/range-compactor.ts',
     before: '[topKey(rank)]',
     after: '[topKey(0)]',
     breaks: 'a range compaction ends while writes continue',

@@ -23,6 +23,7 @@ export type Area =
   | 'compression'
   | 'reopening'
   | 'data store'
+  | 'space'
   | 'directory'
   | 'machine'
   | 'transport'
@@ -71,6 +72,13 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   compression: ['test/server/directory/compression.slow.test.ts'],
   reopening: ['test/storage/data-store/level-reopen.slow.test.ts'],
   'data store': ['test/storage/data-store', 'test/fuzz'],
+  space: [
+    'test/storage/space-policy.test.ts',
+    'test/storage/data-store/reclaim.test.ts',
+    'test/storage/data-store/compaction-space.test.ts',
+    'test/storage/data-store/expiry-pruner.test.ts',
+    'test/sim/space.slow.test.ts',
+  ],
   directory: [
     'test/server/directory/lock.test.ts',
     'test/server/directory/contents.test.ts',

@@ -345,8 +345,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     id: 'install a snapshot over old keys',
     area: 'data store',
     file: 'src/storage/snapshot/range-changer.ts',
-    before: '  await deleteRange(kv, marker.range, sequence, pause)\n  const file',
-    after: '  const file',
+    before: 'deleteRange(kv, marker.range, sequence, pause)',
+    after: "deleteRange(kv, { start: '', end: '' }, sequence, pause)",
     breaks: 'a snapshot replaces the range, so that deleted keys stay deleted',
   },
   {
@@ -473,9 +473,9 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'keep what was deleted on disk',
     area: 'data store',
-    file: 'src/storage/engines/range-compactor.ts',
-    before: 'return this.isDue(walked)',
-    after: 'return walked.engineBytes < 0',
+    file: 'src/storage/overlay/fill-batch.ts',
+    before: 'ledger.recordDeleted(engineKey(key), sizes[i] as number)',
+    after: 'ledger.recordDeleted(engineKey(key), 0 * (sizes[i] as number))',
     breaks: 'a shard from which most was deleted is as small as what is left of it',
   },
   {

@@ -3,7 +3,7 @@
  * releases can be much larger than `tableBytes`, but count only where a step can reach them.
  */
 import type { EngineKey } from '../../kv-store.ts'
-import type { Overlap } from '../compaction-budget.ts'
+import type { Overlap } from '../../space/space-policy.ts'
 import type { LiveTable } from './manifest.ts'
 
 /** Level n holds this to the power of n MiB. A new table ends once it overlaps this many table sizes of the next level. */

@@ -13,6 +13,8 @@ export interface MemoryDiskOptions {
   readonly fault?: () => DataStoreError | undefined
   /** How many recent writes can be lost, as from a corrupt LevelDB write-ahead log. Defaults to 0. */
   readonly losableWrites?: number
+  /** If set, replaced and deleted records take space until a compaction, which reports the bytes that it rewrites. */
+  readonly onCompaction?: ((rewrittenBytes: number) => void) | undefined
 }
 
 /** A staging file: bytes on the disk, bytes still in the page cache. */
@@ -25,6 +27,8 @@ export class MemoryDisk {
   readonly #options: MemoryDiskOptions
   #table = SortedTable.EMPTY
   #crashes = 0
+  /** By key, the size of its old records and tombstones. */
+  readonly #garbage = new Map<EngineKey, number>()
   /** Oldest first. */
   readonly #recent: { readonly before: SortedTable; readonly changes: TableChanges }[] = []
   readonly files = new Map<string, MemoryFile>()
@@ -67,6 +71,7 @@ export class MemoryDisk {
   quarantine(): void {
     this.#isUnreadable = false
     this.holes.length = 0
+    this.#garbage.clear()
     this.#table = SortedTable.EMPTY
     this.#recent.length = 0
   }
@@ -81,7 +86,37 @@ export class MemoryDisk {
     return this.#durably(crashesSeen, () => {
       this.#recent.push({ before: this.#table, changes })
       if (this.#recent.length > (this.#options.losableWrites ?? 0)) this.#recent.shift()
+      if (this.leavesGarbage) this.#addGarbage(changes)
       this.#table = this.#table.with(changes)
+    })
+  }
+
+  get leavesGarbage(): boolean {
+    return this.#options.onCompaction !== undefined
+  }
+
+  #addGarbage(changes: TableChanges): void {
+    for (const [key, value] of changes) {
+      const old = this.#table.get(key)
+      const bytes = (old === undefined ? 0 : key.length + old.length) + (value === null ? key.length : 0)
+      this.#garbage.set(key, (this.#garbage.get(key) ?? 0) + bytes)
+    }
+  }
+
+  /** The size of the range's records and garbage. */
+  bytesIn(range: EngineRange): number {
+    let bytes = 0
+    for (const [key, value] of this.#table.entries(range, false)) bytes += key.length + value.length
+    for (const [key, garbageBytes] of this.#garbage) if (range.start <= key && key < range.end) bytes += garbageBytes
+    return bytes
+  }
+
+  async compact(range: EngineRange, crashesSeen: number): Promise<void> {
+    if (!this.leavesGarbage) return
+    await this.#durably(crashesSeen, () => {
+      const kept = [...this.#table.entries(range, false)]
+      this.#options.onCompaction?.(kept.reduce((sum, [key, value]) => sum + key.length + value.length, 0))
+      for (const key of this.#garbage.keys()) if (range.start <= key && key < range.end) this.#garbage.delete(key)
     })
   }
 

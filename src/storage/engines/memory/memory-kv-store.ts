@@ -56,13 +56,13 @@ export class MemoryKvStore implements KvStore {
   }
 
   async approximateBytes(range: EngineRange): Promise<number> {
-    let bytes = 0
-    for (const [key, value] of this.#table().entries(range, false)) bytes += key.length + value.length
-    return bytes
+    this.#table()
+    return this.#disk.bytesIn(range)
   }
 
-  /** Deletes leave no garbage in this engine. */
-  async compact(): Promise<void> {}
+  compact(range: EngineRange): Promise<void> {
+    return this.#disk.compact(range, this.#crashesSeen)
+  }
 
   settle(): Promise<void> {
     return this.#disk.settle(this.#crashesSeen)

@@ -13,7 +13,6 @@ import type {
   SnapshotExport,
   SpaceContext,
 } from '../../../../src/storage/index.ts'
-import { indexEntries } from '../records.ts'
 import { bytes, openStore, text } from '../support.ts'
 import { checkExpiryIndex, checkExport, checkGets, checkPage, checkRange, type Model, partOf } from './checks.ts'
 import { EVERYTHING, GROUPS, type Group, Inputs, type Span } from './key-space.ts'
@@ -62,7 +61,7 @@ export class StressRun {
     [8, () => this.#writeRun(false)],
     [8, () => this.#writeRun(true)],
     [10, () => this.#expire()],
-    [4, async () => await this.#store.pruneExpiryIndex(await indexEntries(this.#store))],
+    [4, () => this.#store.pruneExpiryIndex()],
     [40, () => this.#start(this.#store.flush())],
     [120, () => this.#get()],
     [80, () => this.#start(checkPage(this.#store, this.#model, this.#inputs.scan(this.#readableSpan())))],
@@ -297,7 +296,7 @@ export class StressRun {
   #spaceContext(): SpaceContext {
     return {
       disk: () => undefined,
-      ranges: () => GROUPS.map(({ range }) => ({ range, version: this.#step })),
+      ranges: () => GROUPS.map(({ range }) => range),
       hasDamagedReplicas: () => false,
     }
   }

@@ -1,8 +1,10 @@
-/** Divides a range by its live data, so that it can be compacted in steps that each need little free space. */
-import type { EngineIterator, EngineRange, IterateOptions } from '../kv-store.ts'
-import { readPages } from './read-pages.ts'
-import { storedBytes } from './size-scanner.ts'
+/** Reads the live data of a range, which is a certain bound of what compacting it writes. */
 
+import { readPages } from '../engines/read-pages.ts'
+import type { EngineIterator, EngineRange, IterateOptions } from '../kv-store.ts'
+
+/** The sequence number and lengths that a table stores with each record. */
+const RECORD_OVERHEAD_BYTES = 16
 const SCAN: IterateOptions = { reverse: false, keysOnly: false, pageBytes: 256 * 1024 }
 
 /** Reads records without verifying their checksums. */
@@ -20,7 +22,7 @@ export async function* liveSlices(kv: RawReader, range: EngineRange, bytesMax: n
   let liveBytes = 0
   for await (const page of readPages(range, (remaining) => kv.iterateRaw(remaining, SCAN))) {
     for (const [key, value] of page) {
-      const bytes = storedBytes({ bytes: key.length + value.length, keys: 1 })
+      const bytes = key.length + value.length + RECORD_OVERHEAD_BYTES
       if (liveBytes > 0 && liveBytes + bytes > bytesMax) {
         yield { start, end: key, liveBytes }
         start = key
@@ -30,4 +32,11 @@ export async function* liveSlices(kv: RawReader, range: EngineRange, bytesMax: n
     }
   }
   yield { start, end: range.end, liveBytes }
+}
+
+/** Returns the uncompressed size of the range's records, or Infinity if that exceeds `bytesMax`. */
+export async function liveBytesIn(kv: RawReader, range: EngineRange, bytesMax: number): Promise<number> {
+  for await (const { end, liveBytes } of liveSlices(kv, range, bytesMax))
+    return end === range.end ? liveBytes : Number.POSITIVE_INFINITY
+  return 0
 }

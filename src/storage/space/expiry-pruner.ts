@@ -1,0 +1,139 @@
+/**
+ * Deletes stale expiry index entries, which unconditional puts and removed replicas leave behind. A pass walks the whole
+ * index, and `ExpiryIndex` checks each entry against its record, so safety depends neither on the time nor on which
+ * replica owns the key.
+ */
+import { type Clock, fnv1a, type Timer } from '../../base/index.ts'
+import { EXPIRY_INDEX } from '../data-keys.ts'
+import { type DataKey, DataStoreError } from '../data-store.ts'
+import type { KvStore } from '../kv-store.ts'
+import { dataKeyOf, engineRange } from '../layout.ts'
+import type { ExpiryIndex } from '../overlay/expiry-index.ts'
+import type { Changes, RangeLedger } from './range-ledger.ts'
+import type { IndexCounts } from './space-policy.ts'
+
+const PAGE = { reverse: false, keysOnly: true, pageBytes: 1024 * 1024 }
+const PAGE_ENTRIES = 1_024
+/** A full page counts as live if this share of it is, so an index without stale entries costs few reads. */
+const PROBE_SHARE = 1 / 32
+/** Reading this much of a record costs as much as checking an entry. */
+const BYTES_PER_READ = 4 * 1024
+/** About 2,000 reads per second, unless the index grows faster than the pass advances. */
+const PAUSE_MS_PER_READ = 0.5
+
+export interface ExpiryPrunerOptions {
+  readonly kv: KvStore
+  readonly clock: Clock
+  readonly ledger: RangeLedger
+  readonly index: Pick<ExpiryIndex, 'prune'>
+}
+
+export class ExpiryPruner {
+  readonly #options: ExpiryPrunerOptions
+  /** The running totals of the index. */
+  readonly #total: Changes
+  /** The totals at the start of the last pass, without its own deletions. */
+  #before = { added: 0, removed: 0 }
+  #kept: number | undefined
+  /** The size of the live records that the running pass has read. */
+  #liveBytes = 0
+  #endedMs = 0
+  #pass: Promise<void> | undefined
+  #isHurried = false
+  #pause: { readonly timer: Timer; readonly resume: () => void } | undefined
+  #stopped = false
+
+  constructor(options: ExpiryPrunerOptions) {
+    this.#options = options
+    this.#total = options.ledger.countsOf(engineRange(EXPIRY_INDEX)).total
+  }
+
+  /** Undefined while a pass is running. */
+  get counts(): IndexCounts | undefined {
+    if (this.#pass !== undefined) return undefined
+    return { ...this.#changed, kept: this.#kept, sincePassMs: this.#options.clock.nowMs() - this.#endedMs }
+  }
+
+  get #changed(): { added: number; removed: number } {
+    const { writtenKeys, tombstones } = this.#total
+    return { added: writtenKeys - this.#before.added, removed: tombstones - this.#before.removed }
+  }
+
+  /** Starts a pass, unless one is running. */
+  run(): Promise<void> {
+    this.#pass ??= this.#runPass().finally(() => {
+      this.#endedMs = this.#options.clock.nowMs()
+      this.#kept ??= 0
+      this.#pass = undefined
+    })
+    return this.#pass
+  }
+
+  /** Completes a whole pass without pauses. */
+  async runNow(): Promise<void> {
+    this.#isHurried = true
+    this.#resume()
+    await Promise.allSettled([this.#pass])
+    await this.run().finally(() => {
+      this.#isHurried = false
+    })
+  }
+
+  stop(): void {
+    this.#stopped = true
+    this.#resume()
+  }
+
+  #resume(): void {
+    this.#pause?.timer.cancel()
+    this.#pause?.resume()
+  }
+
+  async #runPass(): Promise<void> {
+    const { kv, clock } = this.#options
+    this.#before = { added: this.#total.writtenKeys, removed: this.#total.tombstones }
+    this.#liveBytes = 0
+    let seen = 0
+    let deleted = 0
+    for (let { start } = EXPIRY_INDEX; !this.#stopped; ) {
+      const iterator = kv.iterate(engineRange({ start, end: EXPIRY_INDEX.end }), PAGE)
+      const page = (await iterator.next(PAGE_ENTRIES).finally(() => iterator.close())).map(([key]) => dataKeyOf(key))
+      if (page.length === 0) break
+      const bytesBefore = this.#liveBytes
+      const probes = page.length < PAGE_ENTRIES || this.#isHurried ? [] : page.filter(isProbe)
+      const probed = await this.#prune(probes)
+      const rest = probes.length > 0 && probed === 0 ? [] : page.filter((entry) => !probes.includes(entry))
+      deleted += probed + (await this.#prune(rest))
+      seen += page.length
+      start = `${page.at(-1)}\0`
+      if (this.#isHurried || this.#stopped || seen < 2 * this.#changed.added) continue
+      const reads = probes.length + rest.length + (this.#liveBytes - bytesBefore) / BYTES_PER_READ
+      await new Promise<void>((resume) => {
+        this.#pause = { resume, timer: clock.after(reads * PAUSE_MS_PER_READ, resume) }
+      })
+    }
+    this.#kept = Math.max(seen - deleted, this.#liveBytes / BYTES_PER_READ)
+  }
+
+  /** Returns the number of entries deleted. */
+  async #prune(entries: readonly DataKey[]): Promise<number> {
+    let deleted = 0
+    for (let next = 0; next < entries.length && !this.#stopped; ) {
+      const result = await this.#options.index.prune(entries.slice(next)).catch((error: unknown) => {
+        if (!(error instanceof DataStoreError) || error.code !== 'DAMAGED') throw error
+        // The scrubber reports a corrupt record. It must not block the rest of the pass.
+        return { checked: entries.length, deleted: 0, liveBytes: 0 }
+      })
+      next += result.checked
+      deleted += result.deleted
+      this.#liveBytes += result.liveBytes
+      this.#before.removed += result.deleted
+    }
+    return deleted
+  }
+}
+
+/** Chooses by hash, because a fixed stride can match the period of a workload. */
+function isProbe(entry: DataKey): boolean {
+  return (Math.imul(fnv1a(entry), 0x9e3779b1) >>> 0) / 2 ** 32 < PROBE_SHARE
+}

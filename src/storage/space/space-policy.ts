@@ -1,0 +1,219 @@
+/**
+ * The policy for disk space, as pure functions. `planSpace` decides whether to shorten the Raft logs, prune the expiry
+ * index or compact a range. `missingBytes` decides whether the disk has room for a compaction.
+ *
+ * | Pressure       | Free space                   | A range is compacted if                                          |
+ * |----------------|------------------------------|------------------------------------------------------------------|
+ * | `none`         | 30% or more                  | half of it is garbage                                            |
+ * | `short`        | less than 30%                | a fifth of it is garbage                                         |
+ * | `near-reserve` | little more than the reserve | a fifth of it may be garbage, or its garbage is uncounted        |
+ * | `full`         | less than the reserve        | as above, or it has any garbage                                  |
+ *
+ * At any pressure, dense tombstones are compacted, because scans must skip them.
+ */
+import { assert, type DiskStats, isBelowReserve } from '../../base/index.ts'
+import type { EngineRange } from '../kv-store.ts'
+
+const KiB = 1024
+const MiB = 1024 * KiB
+
+const SHORT_DISK_SHARE = 0.3
+/** The disk is near its reserve within the smaller of these shares, so a small store ignores a large, crowded disk. */
+const NEAR_RESERVE = { diskShare: 0.1, engineShare: 0.25 }
+/** `pauseRatio` is the pause after a round of compactions, as a multiple of its duration. */
+const RULES = {
+  none: { garbageShare: 1 / 2, pauseRatio: 10 },
+  short: { garbageShare: 1 / 5, pauseRatio: 1 },
+  'near-reserve': { garbageShare: 1 / 5, pauseRatio: 1 },
+  full: { garbageShare: 0, pauseRatio: 1 },
+} as const
+/** Unless the disk is near its reserve, garbage is tolerated up to the smaller of these, in total. */
+const TOLERATED = { bytes: 64 * MiB, diskShare: 0.01 }
+/** The engines' sizes are accurate to a few blocks. */
+export const GARBAGE_BYTES_MIN = 128 * KiB
+/** A scan takes about a millisecond to skip this many tombstones. */
+export const TOMBSTONES_MIN = 10_000
+const REWRITTEN_BYTES_PER_TOMBSTONE = 256
+/** Neighbouring ranges share a compaction up to this size. */
+const JOINED_BYTES = { min: MiB, max: 64 * MiB }
+/** The least time between passes over the expiry index, and the most, for entries that became stale uncounted. */
+const PRUNE_MS = { min: 5_000, max: 3_600_000, maxWhileFull: 60_000 }
+/** Log entries for absent members are dropped this far above the reserve, before they make the store reject writes. */
+const LOG_MARGIN = { bytes: 256 * MiB, limitShare: 1 / 4 }
+/** Room for the memtable and for concurrent log writes. */
+const COMPACTION_MARGIN_BYTES = 2 * MiB
+/** While the store accepts new data, a compaction leaves the smaller of these shares for it. */
+const WRITERS = { reserveShare: 0.25, diskShare: 0.025 }
+
+export type Pressure = keyof typeof RULES
+
+/** A range of the engine, with its counts since its last compaction. */
+export interface Extent extends EngineRange {
+  /** Its size on disk. */
+  readonly bytes: number
+  /** The part of `bytes` that deletions have made garbage. */
+  readonly garbageBytes: number
+  /** A further part that may be garbage, because puts have replaced records or the deleted ones compressed less. */
+  readonly suspectBytes: number
+  readonly tombstones: number
+  /** Whether it may have garbage that these counts omit. */
+  readonly isUncounted: boolean
+  /** Parts of it whose tombstones are known, in key order. */
+  readonly parts?: readonly Extent[]
+}
+
+export interface IndexCounts {
+  /** The entries that the last pass left, or more if their records were large. Undefined before the first pass. */
+  readonly kept: number | undefined
+  readonly added: number
+  readonly removed: number
+  readonly sincePassMs: number
+}
+
+/** A caller supplies the sections that it acts on. The plan leaves the others alone. */
+export interface SpaceState {
+  readonly disk: DiskStats | undefined
+  readonly log?: { readonly bytes: number; readonly limitBytes: number }
+  readonly index?: IndexCounts | undefined
+  /** `extents` are disjoint and in key order. */
+  readonly engine?: { readonly bytes: number; readonly extents: readonly Extent[] }
+}
+
+export interface SpacePlan {
+  readonly pressure: Pressure
+  /** Whether ranges without counted garbage may be compacted. */
+  readonly isUrgent: boolean
+  /** Shorten all logs, except for the entries that other members need. */
+  readonly shortensLogs: boolean
+  /** Also drop the entries that are kept for absent members. */
+  readonly dropsRetainedEntries: boolean
+  readonly prunesIndex: boolean
+  /** The most rewarding first, because they make room for the others. */
+  readonly compactions: readonly Extent[]
+  readonly pauseRatio: number
+}
+
+export function planSpace({ disk, log, index, engine }: SpaceState): SpacePlan {
+  const pressure = pressureOf(disk, engine?.bytes ?? 0)
+  const isFull = pressure === 'full'
+  const logMarginBytes = Math.min(LOG_MARGIN.bytes, (log?.limitBytes ?? 0) * LOG_MARGIN.limitShare)
+  return {
+    pressure,
+    isUrgent: isUrgentAt(pressure),
+    shortensLogs: log !== undefined && (isFull || log.bytes > log.limitBytes),
+    dropsRetainedEntries: log !== undefined && (isFull || spareBytes(disk) < logMarginBytes),
+    prunesIndex: index !== undefined && isPruningDue(index, isFull),
+    compactions: planCompactions(engine?.extents ?? [], pressure, disk),
+    pauseRatio: RULES[pressure].pauseRatio,
+  }
+}
+
+/** The free space above the reserve. May be negative. */
+export function spareBytes(disk: DiskStats | undefined): number {
+  return disk === undefined ? Number.POSITIVE_INFINITY : disk.availableBytes - disk.reserveBytes
+}
+
+function pressureOf(disk: DiskStats | undefined, engineBytes: number): Pressure {
+  if (disk === undefined) return 'none'
+  if (isBelowReserve(disk.state)) return 'full'
+  const marginBytes = Math.min(NEAR_RESERVE.diskShare * disk.capacityBytes, NEAR_RESERVE.engineShare * engineBytes)
+  if (spareBytes(disk) < marginBytes) return 'near-reserve'
+  return disk.availableBytes < SHORT_DISK_SHARE * disk.capacityBytes ? 'short' : 'none'
+}
+
+function isUrgentAt(pressure: Pressure): boolean {
+  return pressure === 'near-reserve' || pressure === 'full'
+}
+
+/** Each added entry makes at most one stale. Until a pass is due, the live entries therefore outnumber the stale. */
+function isPruningDue({ kept, added, removed, sincePassMs }: IndexCounts, isFull: boolean): boolean {
+  if (kept === undefined || sincePassMs >= (isFull ? PRUNE_MS.maxWhileFull : PRUNE_MS.max)) return true
+  return sincePassMs >= PRUNE_MS.min && added + 2 * removed >= Math.max(1, kept)
+}
+
+function planCompactions(extents: readonly Extent[], pressure: Pressure, disk: DiskStats | undefined): Extent[] {
+  const isUrgent = isUrgentAt(pressure)
+  const hasGarbage = ({ bytes, garbageBytes }: Extent): boolean =>
+    garbageBytes > 0 && garbageBytes >= RULES[pressure].garbageShare * bytes
+  const mayHaveGarbage = ({ bytes, garbageBytes, suspectBytes, isUncounted }: Extent): boolean =>
+    isUncounted ||
+    garbageBytes + suspectBytes >= Math.max(GARBAGE_BYTES_MIN, RULES['near-reserve'].garbageShare * bytes)
+  const toleratedBytes = Math.min(TOLERATED.bytes, TOLERATED.diskShare * (disk?.capacityBytes ?? Number.MAX_VALUE))
+  const garbageBytes = extents.filter(hasGarbage).reduce((sum, extent) => sum + extent.garbageBytes, 0)
+  const isTolerated = garbageBytes <= (isUrgent ? GARBAGE_BYTES_MIN : toleratedBytes)
+  const forSpace: Extent[] = []
+  const forScans: Extent[] = []
+  for (const extent of extents) {
+    assert(extent.garbageBytes >= 0 && extent.garbageBytes <= extent.bytes, 'garbage is a part of its range')
+    if ((!isTolerated && hasGarbage(extent)) || (isUrgent && mayHaveGarbage(extent))) forSpace.push(extent)
+    else forScans.push(...(hasDenseTombstones(extent) ? [extent] : (extent.parts ?? []).filter(hasDenseTombstones)))
+  }
+  return [
+    ...joinNeighbours(forSpace, disk).sort(byReward),
+    ...joinNeighbours(forScans, disk).filter(({ tombstones }) => tombstones >= TOMBSTONES_MIN),
+  ]
+}
+
+function hasDenseTombstones({ bytes, garbageBytes, tombstones }: Extent): boolean {
+  return tombstones > 0 && bytes - garbageBytes <= REWRITTEN_BYTES_PER_TOMBSTONE * tombstones
+}
+
+/** Orders extents by their share of garbage. Suspect bytes only break ties. */
+export function byReward(one: Extent, other: Extent): number {
+  const reward = ({ bytes, garbageBytes, suspectBytes }: Extent): number =>
+    (garbageBytes + suspectBytes / 100) / Math.max(1, bytes)
+  return reward(other) - reward(one)
+}
+
+/** Joins adjacent extents, because each compaction also rewrites the tables around its range. */
+export function joinNeighbours(extents: readonly Extent[], disk: DiskStats | undefined): Extent[] {
+  const bytesMax = Math.max(JOINED_BYTES.min, Math.min(JOINED_BYTES.max, spareBytes(disk) / 2))
+  const joined: Extent[] = []
+  for (const extent of extents) {
+    const last = joined.at(-1)
+    assert(last === undefined || last.end <= extent.start, 'extents are disjoint and in key order')
+    if (last?.end !== extent.start || last.bytes + extent.bytes > bytesMax) joined.push(extent)
+    else
+      joined[joined.length - 1] = {
+        start: last.start,
+        end: extent.end,
+        bytes: last.bytes + extent.bytes,
+        garbageBytes: last.garbageBytes + extent.garbageBytes,
+        suspectBytes: last.suspectBytes + extent.suspectBytes,
+        tombstones: last.tombstones + extent.tombstones,
+        isUncounted: last.isUncounted || extent.isUncounted,
+      }
+  }
+  return joined
+}
+
+/** The most that a step of compacting the range rewrites outside it. */
+export type Overlap = (range: EngineRange) => number
+
+/** Upper bounds of what one compaction writes before it deletes anything. They never rely on an estimate of garbage. */
+export interface CompactionBounds {
+  /** The data that it keeps within its range. */
+  readonly rangeBytes: number
+  /** The tables around the range that it may rewrite. */
+  readonly overlapBytes: number
+  /** The data that the whole engine keeps. */
+  readonly engineBytes: number
+}
+
+export function outputBytes({ rangeBytes, overlapBytes, engineBytes }: CompactionBounds): number {
+  return COMPACTION_MARGIN_BYTES + Math.min(engineBytes, rangeBytes + overlapBytes)
+}
+
+/**
+ * The free space that the disk lacks for a compaction's output; negative if there is more than it needs. Running out of
+ * space stops the store. `hasUndoLog` means that a snapshot of LevelDB is open, which may be a backup's, and which
+ * would end if the second half of the reserve were used.
+ */
+export function missingBytes(disk: DiskStats | undefined, output: number, hasUndoLog: boolean): number {
+  if (disk === undefined) return Number.NEGATIVE_INFINITY
+  const { state, reserveBytes, capacityBytes, availableBytes } = disk
+  const writersBytes = isBelowReserve(state)
+    ? 0
+    : Math.min(WRITERS.reserveShare * reserveBytes, WRITERS.diskShare * capacityBytes)
+  return output + writersBytes + (hasUndoLog ? reserveBytes / 2 : 0) - availableBytes
+}

@@ -1,0 +1,314 @@
+/**
+ * Carries out the space policy for the engine, which frees space by itself only where writes continue. Each round
+ * surveys the ranges, asks `planSpace`, and compacts what has room. Compactions run one at a time, because each occupies
+ * a libuv thread that the log also needs (`UV_THREADPOOL_SIZE`).
+ */
+import type { Clock } from '../../base/index.ts'
+import { DataStoreError, type KeyRange, type SpaceContext } from '../data-store.ts'
+import type { LevelKvStore } from '../engines/level/index.ts'
+import type { EngineKey, EngineRange, KvStore } from '../kv-store.ts'
+import { DATA_RANGE, engineRange, STATE_RANGE, WHOLE_ENGINE } from '../layout.ts'
+import type { ExpiryPruner } from './expiry-pruner.ts'
+import { liveBytesIn, liveSlices, type RawReader } from './live-data.ts'
+import { RangeCompactor } from './range-compactor.ts'
+import type { RangeLedger } from './range-ledger.ts'
+import {
+  byReward,
+  joinNeighbours,
+  missingBytes,
+  type Overlap,
+  outputBytes,
+  planSpace,
+  spareBytes,
+} from './space-policy.ts'
+import { type Survey, Surveyor } from './surveyor.ts'
+
+/** A round starts no compaction after this time, so that the next one has new figures. Surveys lengthen it. */
+const ROUND_MS = 1_000
+const SURVEY_MS_PER_RANGE = 20
+/** While the disk stays full, written ranges are compacted again after this time, and then at doubling intervals. */
+const RECOMPACT_MS_MIN = 10_000
+/** The pause after a round that found no room, as a multiple of its duration. */
+const STUCK_PAUSE_RATIO = 10
+/** The disk is measured once per second. */
+const MEASUREMENT_MS = 1_200
+/** The live data of the smallest step, as a share of the overlap. */
+const SLICE_SHARE = 0.1
+/** Flushing the memtable can start a compaction of level 0, which takes about this share of the overlap. */
+const LEVEL_0_SHARE = 0.75
+const STOPPING = 'the store is stopping'
+
+export interface SpaceReclaimerOptions {
+  readonly kv: KvStore & RawReader
+  /** The same engine, if it is LevelDB. */
+  readonly level?: Pick<LevelKvStore, 'undoLog'> | undefined
+  readonly clock: Clock
+  readonly ledger: RangeLedger
+  readonly pruner: ExpiryPruner
+  /** Undefined if the engine leaves no garbage. */
+  readonly measureOverlap: (() => Promise<Overlap>) | undefined
+  /** Resolves when the flush that is running, if any, has reached the engine. */
+  readonly flushed: () => Promise<void> | undefined
+  readonly onWriteFailed: (error: unknown) => Error
+  /** Receives background work, which must end before the engine closes. */
+  readonly track: (work: Promise<unknown>) => void
+}
+
+interface Round extends Survey {
+  readonly context: SpaceContext
+  readonly overlap: Overlap
+  /** A bound of the engine's live data, read on demand. */
+  liveBytes?: number
+}
+
+interface Job extends EngineRange {
+  /** Clears the counts that the range had when the job was created. */
+  readonly clear: () => void
+}
+
+export class SpaceReclaimer {
+  readonly #options: SpaceReclaimerOptions
+  readonly #compactor: RangeCompactor
+  readonly #surveyor: Surveyor
+  /** The open snapshots that retain garbage in the engine, numbered in ascending order. */
+  readonly #snapshots = new Set<number>()
+  #lastSnapshot = 0
+  /** The compactions that wait for the snapshots up to `lastReader`, which would retain their garbage. */
+  readonly #waiting = new Map<EngineKey, Job & { readonly lastReader: number }>()
+  #round: Promise<unknown> | undefined
+  #last = { endedMs: 0, workedMs: 0, pauseMsMin: 0 }
+  /** Identifies the inputs of the last round, if that had nothing to do. */
+  #idleAt: string | undefined
+  #engineBytes = 0
+  /** The part of the overlap that applies to every range. */
+  #overlapBytes = 0
+  /** The size of the live tables when obsolete ones were last deleted, or undefined after a compaction. */
+  #settledBytes: number | undefined = 0
+  /** Until then, the disk's figures may include the output of a finished compaction. */
+  #staleUntilMs = 0
+  #compactingBytes = 0
+  #full: { readonly sinceMs: number; recompactMs: number } | undefined
+  #stopped = false
+
+  constructor(options: SpaceReclaimerOptions) {
+    this.#options = options
+    this.#compactor = new RangeCompactor(options.kv, options.clock, options.onWriteFailed)
+    this.#surveyor = new Surveyor(options.kv, options.ledger)
+  }
+
+  /** See `DataStore.compactingBytes`. */
+  get compactingBytes(): number {
+    return this.#compactingBytes
+  }
+
+  /** Registers an engine snapshot. Returns the function to call when it has closed. */
+  trackSnapshot(): () => void {
+    // A snapshot of LevelDB keeps its old values outside the engine.
+    if (this.#options.level !== undefined) return () => {}
+    const snapshot = ++this.#lastSnapshot
+    this.#snapshots.add(snapshot)
+    return () => {
+      this.#snapshots.delete(snapshot)
+      if (this.#snapshots.size === 0) this.#waiting.clear()
+    }
+  }
+
+  /** Keeps a range from being compacted while it is installed or destroyed. */
+  whileChanging(range: KeyRange, change: () => Promise<void>): Promise<void> {
+    return this.#surveyor.without(engineRange(range), change)
+  }
+
+  /** Lets a running compaction finish. With `hasFailed`, it also writes nothing more. */
+  stop(hasFailed: boolean): void {
+    this.#stopped = true
+    this.#options.pruner.stop()
+    if (hasFailed) this.#compactor.stop()
+  }
+
+  /** See `DataStore.reclaim`. */
+  reclaim(context: SpaceContext): void {
+    const { clock, ledger, pruner, measureOverlap, level, track } = this.#options
+    const disk = context.disk()
+    // Snapshots may use the first half of the reserve. The rest is needed to free space.
+    if (level !== undefined) level.undoLog.freeBytesMin = (disk?.reserveBytes ?? 0) / 2
+    if (this.#stopped) return
+    const plan = planSpace({ disk, index: pruner.counts, engine: { bytes: this.#engineBytes, extents: [] } })
+    if (plan.prunesIndex) track(pruner.run())
+    const nowMs = clock.nowMs()
+    this.#full = plan.pressure === 'full' ? (this.#full ?? { sinceMs: nowMs, recompactMs: nowMs }) : undefined
+    if (this.#full !== undefined && nowMs >= this.#full.recompactMs) {
+      this.#full.recompactMs = nowMs + Math.max(RECOMPACT_MS_MIN, nowMs - this.#full.sinceMs)
+      ledger.distrustWrites()
+    }
+    const { endedMs, workedMs, pauseMsMin } = this.#last
+    const isDue = nowMs >= endedMs + Math.max(pauseMsMin, workedMs * plan.pauseRatio)
+    if (measureOverlap === undefined || this.#round !== undefined || !isDue) return
+    const inputs = [ledger.version, plan.pressure, context.hasDamagedReplicas()].join()
+    track(this.#exclusively(() => this.#runRound(context, inputs, plan.isUrgent)))
+  }
+
+  /** See `DataStore.compact`. */
+  async compactAll(context: SpaceContext): Promise<string | undefined> {
+    if (this.#options.measureOverlap === undefined) return undefined
+    while (this.#round !== undefined) await Promise.allSettled([this.#round])
+    return this.#stopped ? STOPPING : await this.#exclusively(() => this.#compactAll(context))
+  }
+
+  #exclusively<T>(run: () => Promise<T>): Promise<T> {
+    const round = run().finally(() => {
+      this.#round = undefined
+    })
+    this.#round = round
+    return round
+  }
+
+  async #runRound(context: SpaceContext, inputs: string, isUrgent: boolean): Promise<void> {
+    const { clock } = this.#options
+    await this.#saveLedger()
+    await this.#deleteObsoleteTables(context)
+    if (inputs === this.#idleAt) return
+    const round = await this.#beginRound(context, isUrgent)
+    const { extents } = round
+    const surveyMs = extents.length * SURVEY_MS_PER_RANGE
+    const { compactions } = planSpace({ disk: context.disk(), engine: { bytes: this.#engineBytes, extents } })
+    this.#idleAt = compactions.length === 0 ? inputs : undefined
+    const startedMs = clock.nowMs()
+    let hasCompacted = false
+    for (const extent of compactions) {
+      if (this.#stopped || (hasCompacted && clock.nowMs() - startedMs > ROUND_MS + surveyMs)) break
+      const job = this.#readyJob(extent)
+      if (job !== undefined && (await this.#compact(round, job).catch(unlessDamaged)) === 0) hasCompacted = true
+    }
+    const endedMs = clock.nowMs()
+    const workedMs = endedMs - startedMs
+    const pauseMsMin = Math.max(surveyMs, hasCompacted ? 0 : workedMs * STUCK_PAUSE_RATIO)
+    this.#last = { endedMs, workedMs, pauseMsMin }
+  }
+
+  async #compactAll(context: SpaceContext): Promise<string | undefined> {
+    const { kv, ledger, level } = this.#options
+    // The scrubber may have repaired a table since it was read.
+    this.#surveyor.forgetGaps()
+    const round = await this.#beginRound(context, true)
+    if (round.hazard !== undefined) return round.hazard
+    const states = { start: STATE_RANGE.start, end: DATA_RANGE.start }
+    const counts = { garbageBytes: 0, suspectBytes: 0, tombstones: 0, isUncounted: false }
+    const all = [{ ...states, ...counts, bytes: await kv.approximateBytes(states) }, ...round.extents]
+    let isRetained = false
+    let missingMax = 0
+    for (const { start, end } of joinNeighbours(all, context.disk()).sort(byReward)) {
+      isRetained ||= this.#snapshots.size > 0
+      const clear = isRetained ? () => {} : ledger.beginCompaction({ start, end })
+      missingMax = Math.max(missingMax, await this.#compact(round, { start, end, clear }))
+      if (this.#stopped) return STOPPING
+    }
+    if (missingMax > 0) return `compaction needs another ${Math.ceil(missingMax / 2 ** 20)} MiB of free disk space`
+    isRetained ||= this.#surveyor.hasOmissions || level?.undoLog.hasSnapshots === true
+    return isRetained ? 'an open snapshot, a backup or a replica move may have retained deleted data' : undefined
+  }
+
+  /** An idle store has no flush that would save the changes of compactions, removals and size estimates. */
+  async #saveLedger(): Promise<void> {
+    const { kv, ledger, onWriteFailed } = this.#options
+    if (!ledger.hasUnsaved) return
+    const batch = kv.batch()
+    ledger.addToBatch(batch)
+    await batch.write().catch((error: unknown) => Promise.reject(onWriteFailed(error)))
+  }
+
+  async #beginRound(context: SpaceContext, isComplete: boolean): Promise<Round> {
+    const { kv, measureOverlap } = this.#options
+    const survey = await this.#surveyor.survey(context, isComplete)
+    const overlap = (await measureOverlap?.()) ?? (() => 0)
+    this.#engineBytes = await kv.approximateBytes(WHOLE_ENGINE)
+    this.#overlapBytes = overlap(WHOLE_ENGINE)
+    return { ...survey, context, overlap }
+  }
+
+  /** Returns undefined until the snapshots that were open at the first attempt have closed. */
+  #readyJob({ start, end }: EngineRange): Job | undefined {
+    const [oldest = Number.POSITIVE_INFINITY] = this.#snapshots
+    const job = this.#waiting.get(start) ?? {
+      start,
+      end,
+      clear: this.#options.ledger.beginCompaction({ start, end }),
+      lastReader: this.#lastSnapshot,
+    }
+    if (oldest <= job.lastReader) this.#waiting.set(start, job)
+    else this.#waiting.delete(start)
+    return oldest <= job.lastReader ? undefined : job
+  }
+
+  /** Compacts a range, in slices if the disk has no room for all of it. Returns the space that was missing, or 0. */
+  async #compact(round: Round, job: Job): Promise<number> {
+    const { kv, clock, flushed } = this.#options
+    await flushed()
+    const bytes = await kv.approximateBytes(job)
+    // Garbage that a snapshot retains is rewritten too, so the live records are then no bound.
+    const isPinned = this.#snapshots.size > 0
+    const sliceBytesMin = isPinned ? bytes : Math.min(bytes, SLICE_SHARE * this.#overlapBytes)
+    const missingAtStart = (await this.#roomFor(round, job, sliceBytesMin, isPinned)).missing
+    if (missingAtStart > 0) return missingAtStart
+    const isSliced = !isPinned && (await this.#roomFor(round, job, bytes, isPinned)).missing > 0
+    const steps = isSliced ? liveSlices(kv, job, sliceBytesMin - missingAtStart / 2) : [{ ...job, liveBytes: bytes }]
+    for await (const step of steps) {
+      const { missing, output } = await this.#roomFor(round, step, step.liveBytes, isPinned)
+      if (missing > 0 || this.#stopped) return Math.max(0, missing)
+      this.#compactingBytes = output
+      await this.#compactor.compact(step).finally(() => {
+        this.#compactingBytes = 0
+        this.#settledBytes = undefined
+        this.#staleUntilMs = clock.nowMs() + MEASUREMENT_MS
+      })
+    }
+    job.clear()
+    return 0
+  }
+
+  /** `missing` is negative if there is room to spare. */
+  async #roomFor(
+    round: Round,
+    range: EngineRange,
+    rangeBytes: number,
+    isPinned: boolean,
+  ): Promise<{ readonly missing: number; readonly output: number }> {
+    const { kv, clock, level } = this.#options
+    const overlapBytes = round.overlap(range)
+    const room = (): { missing: number; output: number } => {
+      const engineBytes = Math.min(this.#engineBytes, (isPinned ? undefined : round.liveBytes) ?? this.#engineBytes)
+      const output = outputBytes({ rangeBytes, overlapBytes, engineBytes })
+      return { output, missing: missingBytes(round.context.disk(), output, level?.undoLog.hasSnapshots === true) }
+    }
+    if (room().missing > 0 && clock.nowMs() < this.#staleUntilMs) {
+      await this.#deleteObsoleteTables(round.context)
+      await new Promise<void>((resolve) => clock.after(MEASUREMENT_MS, resolve))
+    }
+    // An engine that is mostly garbage needs less than its overlap.
+    if (room().missing > 0 && !isPinned && !this.#stopped)
+      round.liveBytes ??= await liveBytesIn(kv, WHOLE_ENGINE, (1 + SLICE_SHARE) * overlapBytes).catch(unlessDamaged)
+    return room()
+  }
+
+  /**
+   * LevelDB deletes the tables that were being read during their compaction only when it next writes a table. Near the
+   * reserve, that matters also after its own compactions, which show as a change of its size.
+   */
+  async #deleteObsoleteTables(context: SpaceContext): Promise<void> {
+    const { kv, level } = this.#options
+    const disk = context.disk()
+    const isWorthwhile = this.#settledBytes === undefined || spareBytes(disk) < this.#overlapBytes
+    if (level === undefined || this.#stopped || !isWorthwhile) return
+    const engineBytes = await kv.approximateBytes(WHOLE_ENGINE)
+    if (engineBytes === this.#settledBytes) return
+    const neededBytes = outputBytes({ rangeBytes: 0, overlapBytes: LEVEL_0_SHARE * this.#overlapBytes, engineBytes })
+    if (disk !== undefined && disk.availableBytes < neededBytes) return
+    await kv.settle()
+    this.#settledBytes = await kv.approximateBytes(WHOLE_ENGINE)
+  }
+}
+
+/** Corruption ends one compaction, and not the round. The scrubber reports it. */
+function unlessDamaged(error: unknown): number {
+  if (error instanceof DataStoreError && error.code === 'DAMAGED') return Number.POSITIVE_INFINITY
+  throw error
+}

@@ -1,0 +1,173 @@
+/** The space policy, and the ledger that supplies its counts. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import fc from 'fast-check'
+import type { DiskStats } from '../../src/base/index.ts'
+import { MemoryDisk, MemoryKvStore } from '../../src/storage/engines/memory/index.ts'
+import { ChecksummedKvStore } from '../../src/storage/integrity/checksummed-kv-store.ts'
+import { engineKey, engineRange, LEDGER_RANGE } from '../../src/storage/layout.ts'
+import { RangeLedger } from '../../src/storage/space/range-ledger.ts'
+import { type Extent, planSpace } from '../../src/storage/space/space-policy.ts'
+import { measureExtent } from '../../src/storage/space/surveyor.ts'
+import { scaled } from '../support/scale.ts'
+
+const MiB = 1024 * 1024
+const ALL = engineRange({ start: '', end: undefined })
+const LEFT = engineRange({ start: '', end: 'm' })
+const RIGHT = engineRange({ start: 'm', end: undefined })
+
+function diskWith(availableMiB: number, capacityMiB = 1_000): DiskStats {
+  const state = availableMiB < 100 ? 'full' : 'ample'
+  return { capacityBytes: capacityMiB * MiB, availableBytes: availableMiB * MiB, reserveBytes: 100 * MiB, state }
+}
+
+function extentOf(counts: Partial<Extent>): Extent {
+  const clean = { garbageBytes: 0, suspectBytes: 0, tombstones: 0, isUncounted: false }
+  return { start: 'a', end: 'b', bytes: 60 * MiB, ...clean, ...counts }
+}
+
+function compactions(disk: DiskStats, ...extents: Extent[]): string[] {
+  return planSpace({ disk, engine: { bytes: 500 * MiB, extents } }).compactions.map(({ start, end }) => start + end)
+}
+
+test('the less space is free, the less garbage a range may keep', () => {
+  const isDueAt = (counts: Partial<Extent>): boolean[] =>
+    [500, 250, 150, 50].map((availableMiB) => compactions(diskWith(availableMiB), extentOf(counts)).length > 0)
+  assert.deepEqual(isDueAt({ garbageBytes: 30 * MiB }), [true, true, true, true])
+  assert.deepEqual(isDueAt({ garbageBytes: 12 * MiB }), [false, true, true, true])
+  assert.deepEqual(isDueAt({ suspectBytes: 12 * MiB }), [false, false, true, true])
+  assert.deepEqual(isDueAt({ isUncounted: true }), [false, false, true, true])
+  assert.deepEqual(isDueAt({ garbageBytes: MiB }), [false, false, false, true])
+  assert.deepEqual(isDueAt({ suspectBytes: MiB }), [false, false, false, false])
+  assert.deepEqual(isDueAt({ bytes: 4 * MiB, garbageBytes: 4 * MiB }), [false, false, true, true])
+})
+
+test('a small store on a large, crowded disk is not rewritten on suspicion', () => {
+  const engine = { bytes: 60 * MiB, extents: [extentOf({ isUncounted: true })] }
+  assert.deepEqual(planSpace({ disk: diskWith(20_000, 1_000_000), engine }).compactions, [])
+})
+
+test('neighbours share a compaction, and the ranges with the most garbage come first', () => {
+  const extents = [
+    extentOf({ start: 'a', end: 'b', bytes: 20 * MiB, garbageBytes: 11 * MiB }),
+    extentOf({ start: 'b', end: 'c', bytes: 20 * MiB, garbageBytes: 11 * MiB }),
+    extentOf({ start: 'c', end: 'd' }),
+    extentOf({ start: 'd', end: 'e', garbageBytes: 60 * MiB }),
+  ]
+  assert.deepEqual(compactions(diskWith(500), ...extents), ['de', 'ac'])
+  assert.deepEqual(compactions(diskWith(50), ...extents), ['de', 'ab', 'bc'])
+})
+
+test('logs keep the entries of absent members until the disk is close to its reserve', () => {
+  const planAt = (availableMiB: number, logMiB: number): boolean[] => {
+    const plan = planSpace({ disk: diskWith(availableMiB), log: { bytes: logMiB * MiB, limitBytes: 40 * MiB } })
+    return [plan.shortensLogs, plan.dropsRetainedEntries]
+  }
+  assert.deepEqual(planAt(111, 40), [false, false])
+  assert.deepEqual(planAt(111, 41), [true, false])
+  assert.deepEqual(planAt(109, 40), [false, true])
+  assert.deepEqual(planAt(99, 1), [true, true])
+})
+
+test('until the index is pruned, its live entries outnumber those that may be stale', () => {
+  fc.assert(
+    fc.property(fc.nat(1_000), fc.nat(1_000), fc.nat(1_000), (kept, added, removed) => {
+      const { prunesIndex } = planSpace({ disk: undefined, index: { kept, added, removed, sincePassMs: 5_000 } })
+      // At worst, each added entry has replaced a live one, and each removed entry was live.
+      if (!prunesIndex) assert.ok(added <= Math.max(0, kept - removed))
+      if (added + removed < kept / 2) assert.equal(prunesIndex, false)
+    }),
+    { numRuns: scaled(200) },
+  )
+})
+
+test('only the dense tombstones of a large shard are compacted', async () => {
+  const ledger = new RangeLedger()
+  for (let i = 0; i < 24_000; i++)
+    ledger.recordTombstone(engineKey(i % 4 === 0 ? `data/${i % 97}` : `queue/${100_000 + i}`))
+  // All live data lies under `data/`.
+  const kv = { approximateBytes: async ({ start }: { start: string }) => (start < engineKey('queue/') ? 90 * MiB : 0) }
+  const extents = [await measureExtent(kv, ledger.countsOf(ALL), undefined)]
+  const [planned, ...others] = planSpace({ disk: undefined, engine: { bytes: 90 * MiB, extents } }).compactions
+  assert(planned !== undefined && others.length === 0)
+  assert.ok(planned.start >= engineKey('queue/') && planned.tombstones > 12_000, JSON.stringify(planned))
+
+  const { deletedBytes } = ledger.countsOf(ALL)
+  ledger.beginCompaction(planned)()
+  assert.ok(ledger.countsOf(ALL).tombstones < 10_000)
+  assert.equal(ledger.countsOf(ALL).deletedBytes, deletedBytes, 'the rest of the shard may have all of them')
+})
+
+test('garbage is scaled by the compression of its range', async () => {
+  const ledger = new RangeLedger()
+  ledger.countsOf(ALL)
+  ledger.recordLiveBytes(ALL, 90 * MiB)
+  ledger.recordDeleted(engineKey('a'), 10 * MiB)
+  const extent = await measureExtent({ approximateBytes: async () => 5 * MiB }, ledger.countsOf(ALL), undefined)
+  assert.deepEqual([extent.garbageBytes, extent.suspectBytes], [0.5 * MiB, 4.5 * MiB])
+})
+
+test('a compaction clears the counts from before its start, unless its range has been merged since', () => {
+  const ledger = new RangeLedger()
+  ledger.countsOf(LEFT)
+  ledger.recordDeleted(engineKey('a'), 700)
+  const clear = ledger.beginCompaction(LEFT)
+  ledger.recordDeleted(engineKey('b'), 30)
+  ledger.recordDeleted(engineKey('x'), 5)
+  clear()
+  const summary = (range: typeof ALL) => [ledger.countsOf(range).deletedBytes, ledger.countsOf(range).isUncounted]
+  assert.deepEqual(
+    [summary(LEFT), summary(RIGHT)],
+    [
+      [30, false],
+      [5, true],
+    ],
+  )
+
+  const clearLate = ledger.beginCompaction(LEFT)
+  assert.deepEqual(summary(ALL), [35, true])
+  clearLate()
+  assert.deepEqual(summary(ALL), [35, true])
+  assert.deepEqual(
+    [summary(LEFT), summary(RIGHT)],
+    [
+      [35, true],
+      [35, true],
+    ],
+  )
+})
+
+test('counts survive a restart, a merge deletes a record, and a corrupt record counts as missing', async () => {
+  const disk = new MemoryDisk()
+  const raw = new MemoryKvStore(disk)
+  const kv = new ChecksummedKvStore(raw, false)
+  const saveAndLoad = async (ledger: RangeLedger): Promise<RangeLedger> => {
+    const batch = kv.batch()
+    ledger.addToBatch(batch)
+    await batch.write()
+    return await RangeLedger.load(raw, kv)
+  }
+  const keys = (): string[] => [...disk.table.entries(LEDGER_RANGE, false)].map(([key]) => key)
+  const first = new RangeLedger()
+  first.countsOf(LEFT)
+  first.recordDeleted(engineKey('a'), MiB)
+  first.recordDeleted(engineKey('x'), 2 * MiB)
+  first.recordLiveBytes(RIGHT, 3 * MiB)
+  const second = await saveAndLoad(first)
+  const { deletedBytes, liveBytes, isUncounted } = second.countsOf(RIGHT)
+  assert.deepEqual([deletedBytes, liveBytes, isUncounted], [2 * MiB, 3 * MiB, true])
+  assert.deepEqual(
+    disk.table.get(`\x05${RIGHT.start}`)?.subarray(6),
+    Buffer.from('0100000020000000000000000000000030000111', 'hex'),
+  )
+
+  second.countsOf(ALL)
+  assert.equal((await saveAndLoad(second)).countsOf(ALL).deletedBytes, 3 * MiB)
+  assert.equal(keys().length, 1)
+
+  disk.corrupt(keys()[0] ?? '', Buffer.from('?'))
+  const third = await RangeLedger.load(raw, kv)
+  assert.equal(third.countsOf(ALL).deletedBytes, 0)
+  await saveAndLoad(third)
+  assert.deepEqual(keys(), [])
+})
