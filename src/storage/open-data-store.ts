@@ -136,6 +136,7 @@ export async function openDataStore(options: DataStoreOptions): Promise<DataStor
     corruption: location.corruption,
     staging: location.staging,
     measureOverlap: location.measureOverlap,
+    expandsTables: options.engine.kind === 'classic-level' && options.engine.compression?.expandsTables === true,
     runner: location.runnerOn(recovered.kv),
     overlayBytesMax: overlayLimit(options),
     runKeysMin: options.runKeysMin,

@@ -6,7 +6,10 @@ import { fnv1a, LIMITS } from '../../src/base/index.ts'
 import { encodeRecord } from '../../src/machine/kv/record.ts'
 import type { DataStore } from '../../src/storage/index.ts'
 import { ChecksummedKvStore } from '../../src/storage/integrity/checksummed-kv-store.ts'
+import { KeyCounts } from '../../src/storage/sampling/key-counts.ts'
+import { findMiddleKey } from '../../src/store/lifecycle/middle-key.ts'
 import { measureUsage } from '../../src/store/requests/prefix-usage.ts'
+import { compressionOf } from '../storage/data-store/compression.ts'
 import { bytes, type EngineUnderTest, engines, openStore, temporaryDirectory } from '../storage/data-store/support.ts'
 
 const RANDOM = randomBytes(1 << 20)
@@ -168,6 +171,33 @@ for (const engine of engines.filter(({ missing, name }) => missing === undefined
       )
     })
   }
+}
+
+for (const [name, valueAt] of Object.entries({
+  'compresses a hundredfold': () => ZEROS.subarray(0, 2_000),
+  'does not compress': (i: number) => RANDOM.subarray(40 * i, 40 * i + 2_000),
+})) {
+  test(`sizes and split keys are uncompressed for data that ${name}`, async (t) => {
+    const engine = {
+      kind: 'classic-level',
+      directory: temporaryDirectory(),
+      compression: await compressionOf('snappy'),
+    } as const
+    let store = await openStore(engine)
+    t.after(() => store.close())
+    await apply(store, [...run('a/', 24_000, valueAt), ...run('b/', 2_000, () => randomBytes(2_000))])
+    const expected = { keys: 26_000, bytes: 52e6 }
+    const { keys, bytes } = await store.scanSize(SHARD, 1, 200)
+    assertNear({ keys, bytes }, expected)
+    assertNear(await usageOf(store, 1, 't/'), expected)
+    assertNear({ keysBefore: Number((await findMiddleKey(store, SHARD))?.slice(-5)) }, { keysBefore: 13_000 })
+
+    await apply(store, [['u', random(1)]])
+    store = await store.close().then(() => openStore(engine))
+    // The sampler's rate is used up by other shards.
+    t.mock.method(KeyCounts.prototype, 'estimate', async () => undefined)
+    assertNear({ bytes: (await store.scanSize(SHARD, 1, 200)).bytes }, { bytes: expected.bytes })
+  })
 }
 
 test('a growing shard is not overestimated when sampled records leave the memtable', async (t) => {

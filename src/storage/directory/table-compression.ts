@@ -34,6 +34,11 @@ export class TableCompression {
     return this.#configured ?? (this.#directory.isCompressed ? 'snappy' : 'none')
   }
 
+  /** Whether compactions turn compressed tables into uncompressed ones. */
+  get expandsTables(): boolean {
+    return this.current === 'none' && this.#directory.isCompressed
+  }
+
   /**
    * Adopts the default of a cluster that compresses, unless the store has its own setting. Resolves with false if the
    * directory cannot be marked, which changes nothing, so the call may be repeated. A rejection is fatal.

@@ -19,6 +19,8 @@ export interface LossesOptions {
   readonly kv: ChecksummedKvStore
   readonly clock: Clock
   readonly flush: () => Promise<void>
+  /** Fails the views of a range, which would otherwise miss its excised records. */
+  readonly endViews: (range: Loss['range']) => void
   readonly rewriteExpiry: (entry: EngineKey) => Promise<void>
   /** See `LevelKvStore.rewrite`. */
   readonly rewriteKey: (key: EngineKey) => Promise<void>
@@ -78,7 +80,7 @@ export class Losses implements ScrubberHooks {
   }
 
   async settle({ range, reason }: Loss): Promise<void> {
-    while (this.#listener?.lost(range, reason) !== true) {
+    while (!this.#stopReaders(range, reason)) {
       const retry = new Promise<void>((resolve) => {
         this.#options.clock.after(RETRY_MS, resolve)
       })
@@ -86,6 +88,11 @@ export class Losses implements ScrubberHooks {
       if (this.#isClosing) throw new DataStoreError('CLOSED', 'the data store is closing')
     }
     await this.#options.flush()
+  }
+
+  #stopReaders(range: Loss['range'], reason: string): boolean {
+    this.#options.endViews(range)
+    return this.#listener?.lost(range, reason) === true
   }
 
   record(loss: Loss): Promise<void> {

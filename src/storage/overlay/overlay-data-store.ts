@@ -68,6 +68,8 @@ export interface OverlayDataStoreParts extends StoredGroupsParts {
   readonly overlayBytesMax: number
   readonly runKeysMin: number | undefined
   readonly measureOverlap: (() => Promise<Overlap>) | undefined
+  /** See `SpaceReclaimerOptions`. */
+  readonly expandsTables: boolean
   readonly clock: Clock
   readonly pause: Pause
   readonly onFatal: (error: DataStoreError) => void
@@ -124,6 +126,7 @@ export class OverlayDataStore implements DataStore {
     this.#losses = new Losses({
       ...parts,
       flush: () => this.flush(),
+      endViews: (range) => parts.level?.undoLog.invalidate(replicatedRangesOf(range)),
       rewriteExpiry: (entry) => this.#expiryIndex.rewrite(entry),
       rewriteKey: async (key) => {
         if (this.#failure !== undefined) throw this.#failure

@@ -10,7 +10,6 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { LIMITS } from '../../base/index.ts'
 import { type EncodedChunk, encodeRecords } from '../../chunks/index.ts'
-import { DataStoreError, type KeyRange } from '../data-store.ts'
 import { LevelKvStore } from '../engines/level/index.ts'
 import { BatchSequence } from '../integrity/batch-sequence.ts'
 import { ChecksummedKvStore } from '../integrity/checksummed-kv-store.ts'
@@ -82,7 +81,7 @@ export async function installSnapshot(task: InstallTask): Promise<TaskOutcome<Ra
     const sequence = new BatchSequence(task.group, task.links)
     const rate = new InstallRate(task.rate)
     const pause = installationPause(SLEEPER, rate)
-    const changes = await pastCorruption(engine, task.marker.range, () =>
+    const changes = await engine.pastCorruption(replicatedRangesOf(task.marker.range), () =>
       installRange(kv, staging, task.group, sequence, task.marker, pause, () => rate.isIdle),
     )
     return { links: sequence.numbers, changes }
@@ -92,23 +91,11 @@ export async function installSnapshot(task: InstallTask): Promise<TaskOutcome<Ra
 export async function destroyGroup(task: DestroyTask): Promise<TaskOutcome<RangeResult>> {
   return await attempt('delete the data of a group', task.database, async (kv, engine) => {
     const sequence = new BatchSequence(task.group, task.links)
-    const changes = await pastCorruption(engine, task.destruction.range, () =>
+    const changes = await engine.pastCorruption(replicatedRangesOf(task.destruction.range), () =>
       destroyRange(kv, task.group, sequence, task.destruction, deletionPause(SLEEPER)),
     )
     return { links: sequence.numbers, changes }
   })
-}
-
-/** Repeats a change of a range after excising a block that its deletion could not decode. */
-async function pastCorruption<T>(engine: LevelKvStore, range: KeyRange, change: () => Promise<T>): Promise<T> {
-  for (;;) {
-    try {
-      return await change()
-    } catch (error) {
-      const isUnreadable = error instanceof DataStoreError && error.code === 'DAMAGED'
-      if (!isUnreadable || !(await engine.recover(replicatedRangesOf(range)))) throw error
-    }
-  }
 }
 
 async function attempt<Result>(

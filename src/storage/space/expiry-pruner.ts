@@ -35,7 +35,8 @@ export class ExpiryPruner {
   /** The totals at the start of the last pass, without its own deletions. */
   #before = { added: 0, removed: 0 }
   #kept: number | undefined
-  /** The size of the live records that the running pass has read. */
+  /** The entries that the running pass has seen, and the size of their live records. */
+  #seen = 0
   #liveBytes = 0
   #endedMs = 0
   #pass: Promise<void> | undefined
@@ -90,29 +91,23 @@ export class ExpiryPruner {
   }
 
   async #runPass(): Promise<void> {
-    const { kv, clock } = this.#options
+    const { kv } = this.#options
     this.#before = { added: this.#total.writtenKeys, removed: this.#total.tombstones }
     this.#liveBytes = 0
-    let seen = 0
+    this.#seen = 0
     let deleted = 0
     for (let { start } = EXPIRY_INDEX; !this.#stopped; ) {
       const iterator = kv.iterate(engineRange({ start, end: EXPIRY_INDEX.end }), PAGE)
       const page = (await iterator.next(PAGE_ENTRIES).finally(() => iterator.close())).map(([key]) => dataKeyOf(key))
       if (page.length === 0) break
-      const bytesBefore = this.#liveBytes
       const probes = page.length < PAGE_ENTRIES || this.#isHurried ? [] : page.filter(isProbe)
+      this.#seen += page.length
       const probed = await this.#prune(probes)
       const rest = probes.length > 0 && probed === 0 ? [] : page.filter((entry) => !probes.includes(entry))
       deleted += probed + (await this.#prune(rest))
-      seen += page.length
       start = `${page.at(-1)}\0`
-      if (this.#isHurried || this.#stopped || seen < 2 * this.#changed.added) continue
-      const reads = probes.length + rest.length + (this.#liveBytes - bytesBefore) / BYTES_PER_READ
-      await new Promise<void>((resume) => {
-        this.#pause = { resume, timer: clock.after(reads * PAUSE_MS_PER_READ, resume) }
-      })
     }
-    this.#kept = Math.max(seen - deleted, this.#liveBytes / BYTES_PER_READ)
+    this.#kept = Math.max(this.#seen - deleted, this.#liveBytes / BYTES_PER_READ)
   }
 
   /** Returns the number of entries deleted. */
@@ -128,8 +123,16 @@ export class ExpiryPruner {
       deleted += result.deleted
       this.#liveBytes += result.liveBytes
       this.#before.removed += result.deleted
+      await this.#pauseAfter(result.checked + result.liveBytes / BYTES_PER_READ)
     }
     return deleted
+  }
+
+  async #pauseAfter(reads: number): Promise<void> {
+    if (this.#isHurried || this.#stopped || this.#seen < 2 * this.#changed.added) return
+    await new Promise<void>((resume) => {
+      this.#pause = { resume, timer: this.#options.clock.after(reads * PAUSE_MS_PER_READ, resume) }
+    })
   }
 }
 

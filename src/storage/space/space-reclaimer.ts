@@ -47,6 +47,8 @@ export interface SpaceReclaimerOptions {
   readonly pruner: ExpiryPruner
   /** Undefined if the engine leaves no garbage. */
   readonly measureOverlap: (() => Promise<Overlap>) | undefined
+  /** Whether compactions write compressed tables uncompressed, so that their output exceeds their input. */
+  readonly expandsTables: boolean
   /** Resolves when the flush that is running, if any, has reached the engine. */
   readonly flushed: () => Promise<void> | undefined
   readonly onWriteFailed: (error: unknown) => Error
@@ -57,6 +59,8 @@ export interface SpaceReclaimerOptions {
 interface Round extends Survey {
   readonly context: SpaceContext
   readonly overlap: Overlap
+  /** The most that a compaction writes for each byte on disk. */
+  readonly expansion: number
   /** A bound of the engine's live data, read on demand. */
   liveBytes?: number
 }
@@ -217,12 +221,12 @@ export class SpaceReclaimer {
   }
 
   async #beginRound(context: SpaceContext, isComplete: boolean): Promise<Round> {
-    const { kv, measureOverlap } = this.#options
-    const survey = await this.#surveyor.survey(context, isComplete)
+    const { kv, measureOverlap, expandsTables } = this.#options
+    const survey = await this.#surveyor.survey(context, isComplete || expandsTables)
     const overlap = (await measureOverlap?.()) ?? (() => 0)
     this.#engineBytes = await kv.approximateBytes(WHOLE_ENGINE)
     this.#overlapBytes = overlap(WHOLE_ENGINE)
-    return { ...survey, context, overlap }
+    return { ...survey, context, overlap, expansion: expandsTables ? survey.compressionRatio : 1 }
   }
 
   /** Returns undefined until the snapshots that were open at the first attempt have closed. */
@@ -243,7 +247,7 @@ export class SpaceReclaimer {
   async #compact(round: Round, job: Job): Promise<number> {
     const { kv, clock, flushed } = this.#options
     await flushed()
-    const bytes = await kv.approximateBytes(job)
+    const bytes = round.expansion * (await kv.approximateBytes(job))
     // Garbage that a snapshot retains is rewritten too, so the live records are then no bound.
     const isPinned = this.#snapshots.size > 0
     const sliceBytesMin = isPinned ? bytes : Math.min(bytes, SLICE_SHARE * this.#overlapBytes)
@@ -273,9 +277,10 @@ export class SpaceReclaimer {
     isPinned: boolean,
   ): Promise<{ readonly missing: number; readonly output: number }> {
     const { kv, clock, level } = this.#options
-    const overlapBytes = round.overlap(range)
+    const overlapBytes = round.expansion * round.overlap(range)
+    const storedBytes = round.expansion * this.#engineBytes
     const room = (): { missing: number; output: number } => {
-      const engineBytes = Math.min(this.#engineBytes, (isPinned ? undefined : round.liveBytes) ?? this.#engineBytes)
+      const engineBytes = Math.min(storedBytes, (isPinned ? undefined : round.liveBytes) ?? storedBytes)
       const output = outputBytes({ rangeBytes, overlapBytes, engineBytes })
       return { output, missing: missingBytes(round.context.disk(), output, level?.undoLog.hasSnapshots === true) }
     }

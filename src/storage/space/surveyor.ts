@@ -9,6 +9,8 @@ import { type Extent, GARBAGE_BYTES_MIN, TOMBSTONES_MIN } from './space-policy.t
 
 /** A gap with more data of damaged replicas is not read, and so may have a corrupt table. */
 const GAP_BYTES_MAX = 256 * 1024 * 1024
+/** The best ratio of Snappy. A higher one means that records are still in the memtable. */
+const COMPRESSION_RATIO_MAX = 22
 const CORRUPT = 'the engine has corrupt tables; wait until the damaged replicas are rebuilt'
 const UNREAD = 'the store has large damaged replicas; wait until they are rebuilt'
 
@@ -23,6 +25,8 @@ export interface Survey {
   readonly extents: readonly Extent[]
   /** Why gaps between the replicas were left out. Compacting a corrupt table stops the store. */
   readonly hazard: string | undefined
+  /** The highest ratio of uncompressed to stored bytes among the extents, and at least 1. */
+  readonly compressionRatio: number
 }
 
 export class Surveyor {
@@ -67,14 +71,21 @@ export class Surveyor {
     const isCorrupt = [...gaps.values()].includes(undefined)
     let hazard = isCorrupt ? CORRUPT : undefined
     const extents: Extent[] = []
+    let compressionRatio = 1
     for (const part of parts) {
       const liveBytes = gaps.get(part)
       const isClean = part.deletedBytes === 0 && !(part.isGap && part.isUncounted)
       if ((part.isGap && isCorrupt) || (isClean && !isComplete)) continue
-      if (liveBytes === Number.POSITIVE_INFINITY) hazard = UNREAD
-      else extents.push(await measureExtent(this.#kv, part, liveBytes))
+      if (liveBytes === Number.POSITIVE_INFINITY) {
+        hazard = UNREAD
+        continue
+      }
+      const extent = await measureExtent(this.#kv, part, liveBytes)
+      extents.push(extent)
+      const keptBytes = Math.max(GARBAGE_BYTES_MIN, extent.bytes - extent.garbageBytes)
+      compressionRatio = Math.max(compressionRatio, (part.liveBytes ?? 0) / keptBytes)
     }
-    return { extents, hazard }
+    return { extents, hazard, compressionRatio: Math.min(COMPRESSION_RATIO_MAX, compressionRatio) }
   }
 
   async #readGap(gap: EngineRange): Promise<number | undefined> {

@@ -5,15 +5,18 @@ import path from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { ClassicLevel } from 'classic-level'
 import { SeededRandom } from '../../../src/base/index.ts'
+import { TableCompression } from '../../../src/storage/directory/table-compression.ts'
 import { LevelKvStore } from '../../../src/storage/engines/level/index.ts'
+import { readAll } from '../../../src/storage/engines/read-all.ts'
 import {
   type Compression,
   type DataStore,
-  type DataStoreError,
+  DataStoreError,
   type KeyRange,
   openDataStore,
+  type SpaceContext,
 } from '../../../src/storage/index.ts'
-import { DATA_RANGE } from '../../../src/storage/layout.ts'
+import { DATA_RANGE, engineRange } from '../../../src/storage/layout.ts'
 import { poll } from '../../../tools/dev/cluster/poll.ts'
 import { scaled } from '../../support/scale.ts'
 import { TEST_SEED } from '../../support/seed.ts'
@@ -21,6 +24,8 @@ import { testClock } from './clock.ts'
 import { blocksOf, blockWith, compressionOf, countBlocks, flipBit, makeUndecodable } from './compression.ts'
 import { bytes, openKv, temporaryDirectory, text, withCode } from './support.ts'
 
+const MiB = 1024 * 1024
+const ALL = { start: '', end: undefined }
 const GROUPS = [1, 2, 3]
 const KEYS = 2_000
 const rangeOf = (group: number): KeyRange => ({ start: `${group}-`, end: `${group}.` })
@@ -219,6 +224,64 @@ test('the deletion of a replica continues past a corrupt block', async (t) => {
   assert.deepEqual([running.failures, running.isLost(HIT), running.isLost(keyOf(3, 0))], [[], true, false])
 })
 
+test('concurrent readers continue past the same corrupt block', async (t) => {
+  const running = await filled(t)
+  makeUndecodable(blockWith(running.directory, valueFor(HIT)))
+  const halves = [
+    { start: rangeOf(2).start, end: HIT },
+    { start: HIT, end: rangeOf(2).end },
+  ]
+  const engines = t.mock.method(LevelKvStore.prototype, 'serveWorker')
+  await chunksOf(running.store, 1)
+  const engine = engines.mock.calls[0]?.this as LevelKvStore
+  await Promise.all(halves.map(engineRange).map((half) => engine.pastCorruption([half], () => readAll(engine, half))))
+  assert.ok(running.isLost(HIT))
+})
+
+test('a view fails instead of missing the records of an excised block', async (t) => {
+  const running = await filled(t)
+  const [hit, other] = [running.store.pin(rangeOf(2)), running.store.pin(rangeOf(3))]
+  makeUndecodable(blockWith(running.directory, valueFor(HIT)))
+  await running.compact()
+  await running.write()
+  await assert.rejects(hit.getMany([HIT]), withCode('IO_ERROR'))
+  await assert.rejects(hit.scan({ ...PAGE, ...rangeOf(2) }), withCode('IO_ERROR'))
+  assert.deepEqual((await other.getMany([keyOf(3, 0)])).map(text), [valueFor(keyOf(3, 0))])
+})
+
+test('the engine is not created anew if its CURRENT file has disappeared', async (t) => {
+  const running = await stoppedByCompaction(t)
+  const level = path.join(running.directory, 'level')
+  const tables = (): string[] => fs.readdirSync(level).filter((name) => name.endsWith('.ldb'))
+  const before = tables()
+  fs.rmSync(path.join(level, 'CURRENT'))
+  await assert.rejects(running.write())
+  assert.deepEqual(tables(), before)
+})
+
+test('after a return to uncompressed tables, a compaction needs room for their larger size', async (t) => {
+  const compressed = await filled(t)
+  await compressed.store.scanSize(ALL, 1, 10_000)
+  await compressed.store.scanSize(ALL, 1, 10_000)
+  const contextWith = (availableBytes: number): SpaceContext => ({
+    disk: () => ({ capacityBytes: 100 * MiB, availableBytes, reserveBytes: 0, state: 'ample' }),
+    ranges: () => [ALL],
+    hasDamagedReplicas: () => false,
+  })
+  assert.equal(await compressed.store.compact(contextWith(3 * MiB)), undefined)
+  await compressed.write()
+  await compressed.store.close()
+  const mark = { isCompressed: true, markCompressed: async () => {} }
+  const engine = {
+    kind: 'classic-level',
+    directory: compressed.directory,
+    compression: await TableCompression.open(mark, 'none'),
+  } as const
+  compressed.store = await openDataStore({ engine, overlayBytes: 32 * MiB, clock: testClock, onFatal: assert.ifError })
+  assert.match((await compressed.store.compact(contextWith(3 * MiB))) ?? '', /needs another/)
+  assert.equal(await compressed.store.compact(contextWith(5 * MiB)), undefined)
+})
+
 test('an installation continues when a compaction fails during it', async (t) => {
   const running = await filled(t)
   const chunks = await chunksOf(running.store, 3)
@@ -304,7 +367,8 @@ test('a write that fails with an I/O error is never repeated', async (t) => {
   const batch = kv.batch()
   batch.put('key', bytes('value'))
   await assert.rejects(batch.write(), isDamaged)
-  assert.equal(await kv.recover([]), false)
+  const unreadable = (): Promise<void> => Promise.reject(new DataStoreError('DAMAGED', 'a block is unreadable'))
+  await assert.rejects(kv.pastCorruption([], unreadable), isDamaged)
 })
 
 test('compression starts under reads, writes and an export', async (t) => {

@@ -25,6 +25,8 @@ export interface Suspendable {
 
 export class LevelHandle implements Suspendable {
   readonly level: Level
+  /** How often it has been suspended. */
+  suspensions = 0
   #users = 0
   /** Defined while the handle is suspended. */
   #waiting: (() => void)[] | undefined
@@ -76,11 +78,13 @@ export class LevelHandle implements Suspendable {
       await Promise.race([idle, sleep(DRAIN_MS, undefined, { ref: false })])
       if (this.#users > 0) this.#admit()
     }
+    this.suspensions++
     await this.level.close()
   }
 
   async resume(options: OpenOptions = {}): Promise<void> {
-    await this.open(options)
+    // Without its CURRENT file, LevelDB would create a new database and delete the tables.
+    await this.open({ ...options, createIfMissing: false })
     this.#admit()
     this.#waiting = undefined
   }

@@ -8,6 +8,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { assert, extended, isError } from '../../../base/index.ts'
+import { DataStoreError } from '../../data-store.ts'
 import { tableBytesFor } from '../../directory/file-sizes.ts'
 import type { Compression } from '../../directory/table-compression.ts'
 import { removeOwnFiles } from '../../files/index.ts'
@@ -169,14 +170,25 @@ export class LevelKvStore implements KvStore {
     return this.#coordinator.write([], run)
   }
 
-  /** For a reader that could not decode a block in `suspects`. A failed write is final. See `Coordinator.recover`. */
-  async recover(suspects: readonly EngineRange[]): Promise<boolean> {
-    if (this.#hasFailedWrite) return false
-    let isRecovered = false
-    await this.exclusively(async () => {
-      isRecovered = await this.#coordinator.recover(suspects)
-    })
-    return isRecovered
+  /**
+   * Repeats `run` after excising a block in `suspects` that it could not decode. A failed write is final. See
+   * `Coordinator.recover`.
+   */
+  async pastCorruption<Result>(suspects: readonly EngineRange[], run: () => Promise<Result>): Promise<Result> {
+    for (;;) {
+      const { suspensions } = this.#handle
+      try {
+        return await run()
+      } catch (error) {
+        if (!(error instanceof DataStoreError) || error.code !== 'DAMAGED' || this.#hasFailedWrite) throw error
+        let isRecovered = false
+        await this.exclusively(async () => {
+          // Another user of the engine may have met the same block first.
+          isRecovered = this.#handle.suspensions > suspensions || (await this.#coordinator.recover(suspects))
+        })
+        if (!isRecovered) throw error
+      }
+    }
   }
 
   /** Sets the implementation of `Coordinator.recover`. */

@@ -20,12 +20,18 @@ const GARBAGE_BYTES_MAX = 4 * 1024 * 1024
 /** Sorting this many keys blocks the event loop for about a millisecond. */
 const SLICE_KEYS = 4_096
 
+interface OpenSnapshot {
+  readonly ranges: readonly EngineRange[]
+  loss?: DataStoreError
+}
+
 export class UndoLog implements UndoSpace {
   freeBytesMin = 0
   savedBytes = 0
   readonly #options: SegmentOptions
   /** Oldest first. */
   readonly #segments = new Set<UndoSegment>()
+  readonly #open = new Set<OpenSnapshot>()
   readonly #deletions = new Set<Promise<void>>()
   readonly #closed = new DataStoreError('CLOSED', 'the snapshot is closed')
   #lastSnapshot = 0
@@ -42,17 +48,29 @@ export class UndoLog implements UndoSpace {
     const snapshot = ++this.#lastSnapshot
     const segment = this.#segmentFor(snapshot)
     segment.add(snapshot, ranges)
+    const open: OpenSnapshot = { ranges }
+    this.#open.add(open)
+    // Every read of the live engine is followed by one of these, so none that saw an excised block succeeds.
+    const read: UndoSegment['read'] = (run) => (open.loss === undefined ? segment.read(run) : Promise.reject(open.loss))
     return {
       started: Promise.resolve(),
-      get: async (keys) => (await segment.read((file) => file.get(snapshot, keys))) ?? keys.map(() => undefined),
+      get: async (keys) => (await read((file) => file.get(snapshot, keys))) ?? keys.map(() => undefined),
       scan: async (range, reverse, itemsMax) => {
-        const page = await segment.read((file) => file.scan(snapshot, range, reverse, itemsMax))
+        const page = await read((file) => file.scan(snapshot, range, reverse, itemsMax))
         return { entries: page?.entries ?? [], lastKey: page?.lastKey, emptyRanges: segment.emptyRangesOf(snapshot) }
       },
       release: () => {
+        this.#open.delete(open)
         if (segment.remove(snapshot)) this.#destroy(segment, this.#closed)
       },
     }
+  }
+
+  /** Fails the snapshots that overlap the ranges, whose records are about to disappear without pre-images. */
+  invalidate(lost: readonly EngineRange[]): void {
+    for (const open of this.#open)
+      if (open.ranges.some(({ start, end }) => lost.some((range) => range.start < end && start < range.end)))
+        open.loss ??= new DataStoreError('IO_ERROR', 'records of the snapshot are corrupt on this store')
   }
 
   /** Saves the pre-images of keys that are about to be written. No other write may run until theirs has completed. */
