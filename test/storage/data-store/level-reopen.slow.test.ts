@@ -1,5 +1,6 @@
 /** A running LevelDB recovers from blocks that it cannot decompress, and starts to compress, by opening again. */
 import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
 import fs from 'node:fs'
 import path from 'node:path'
 import { type TestContext, test } from 'node:test'
@@ -18,6 +19,7 @@ import {
 } from '../../../src/storage/index.ts'
 import { DATA_RANGE, engineRange } from '../../../src/storage/layout.ts'
 import { poll } from '../../../tools/dev/cluster/poll.ts'
+import { ROOT } from '../../support/places.ts'
 import { scaled } from '../../support/scale.ts'
 import { TEST_SEED } from '../../support/seed.ts'
 import { testClock } from './clock.ts'
@@ -316,6 +318,29 @@ test('no copy of an excised block stays readable', async (t) => {
   })
 })
 
+/** Compacts a closed engine in another process, and returns whether LevelDB aborted that. */
+function compactionAborts(directory: string): boolean {
+  const script = `const db = new (require('classic-level').ClassicLevel)(process.argv[1])
+    db.open().then(() => db.compactRange('\\x10', '\\x13')).then(() => db.close())`
+  const { status, signal } = spawnSync(process.execPath, ['-e', script, path.join(directory, 'level')], { cwd: ROOT })
+  assert.ok(status === 0 || signal === 'SIGABRT', `the compaction ended with ${status ?? signal}`)
+  return signal === 'SIGABRT'
+}
+
+test('the start after a compaction has aborted the process checks all tables', async (t) => {
+  const running = await filled(t, 'none')
+  await running.store.close()
+  const { file, offset } = blockWith(running.directory, `older ${HIT}`)
+  // The group in the block's first key becomes 0.
+  flipBit(file, offset + 5, 1)
+  assert.ok(compactionAborts(running.directory))
+  await running.open('snappy', 0)
+  assert.ok(running.isLost(HIT))
+  await running.compact()
+  await running.write()
+  await running.assertIntact(3)
+})
+
 test('a flipped bit that a compaction meets first never yields a wrong value outside a reported loss', async (t) => {
   const original = await filled(t)
   await original.store.close()
@@ -323,11 +348,20 @@ test('a flipped bit that a compaction meets first never yields a wrong value out
   for (let round = 0; round < scaled(12); round++) {
     const running = new Running()
     fs.cpSync(original.directory, running.directory, { recursive: true })
-    await running.open('snappy', 0)
     const blocks = blocksOf(running.directory).filter(({ content }) => content.includes('value of 2-1'))
     const { file, offset, bytes: length } = blocks[random.below(blocks.length)] ?? assert.fail()
-    const place = offset + random.below(length + 1)
-    flipBit(file, place, random.below(8))
+    const [place, bit] = [offset + random.below(length + 1), random.below(8)]
+    const trial = temporaryDirectory()
+    fs.cpSync(running.directory, trial, { recursive: true })
+    flipBit(path.join(trial, path.relative(running.directory, file)), place, bit)
+    if (compactionAborts(trial)) {
+      fs.rmSync(running.directory, { recursive: true })
+      fs.cpSync(trial, running.directory, { recursive: true })
+      await running.open('snappy', 0)
+    } else {
+      await running.open('snappy', 0)
+      flipBit(file, place, bit)
+    }
     await running.compact()
     await running.write()
     await poll(`the flip at ${place} is reported`, 30_000, () => running.lost.length > 0)

@@ -100,4 +100,20 @@ export const COMPRESSION_MUTANTS: readonly Mutant[] = [
     after: '',
     breaks: 'older versions of state records never resurface',
   },
+  {
+    id: 'repeat the compaction that aborted the process',
+    area: 'reopening',
+    file: 'src/storage/engines/level/startup-check.ts',
+    before: 'await diedInFirstCompaction(directory)',
+    after: 'false',
+    breaks: 'a store recovers from a corrupt block without an operator',
+  },
+  {
+    id: 'let a view read past an excised block',
+    area: 'reopening',
+    file: 'src/storage/integrity/losses.ts',
+    before: 'this.#options.endViews(range)',
+    after: '',
+    breaks: 'a backup never omits unreadable records',
+  },
 ]

@@ -18,6 +18,8 @@ import type { IndexEntry, TableIndex } from './table-index.ts'
 import type { TableLinks } from './table-links.ts'
 
 const FIRST_USER_KEY = Buffer.from(DATA_RANGE.start)
+/** A longer information log is that of a process that ran for some time. */
+const SHORT_LOG_BYTES = 64 * 1024
 
 export interface StartupCheckOptions {
   readonly directory: string
@@ -33,6 +35,7 @@ export interface StartupCheckOptions {
 export async function checkAtStartup(options: StartupCheckOptions): Promise<LiveTable[]> {
   const { directory, corruption, links, pace } = options
   const tables = await (await Manifest.find(directory)).readOn()
+  if (await diedInFirstCompaction(directory)) corruption.setSuspect(true)
   for (const orphan of await links.orphans(tables)) {
     const defects = await checkTable(links.fileOf(orphan), orphan, { pace, stepBytes: URGENT_STEP_BYTES })
     if (defects?.length !== 0) record(options, orphan, [COMPACTED])
@@ -52,6 +55,18 @@ export async function checkAtStartup(options: StartupCheckOptions): Promise<Live
   }
   corruption.setSuspect(false)
   return unverified
+}
+
+/**
+ * LevelDB aborts the process if a compaction meets corrupt keys that are out of order, and repeats that compaction at
+ * every start. Its information log then shows one that began, and none that ended.
+ */
+async function diedInFirstCompaction(directory: string): Promise<boolean> {
+  const file = path.join(directory, 'LOG')
+  const stats = await fs.stat(file).catch(() => undefined)
+  if (stats === undefined || stats.size > SHORT_LOG_BYTES) return false
+  const log = await fs.readFile(file, 'latin1').catch(() => '')
+  return / Compacting \d+@/.test(log) && !log.includes(' compacted to: ')
 }
 
 function record({ corruption, onFindings }: StartupCheckOptions, table: LiveTable, defects: readonly Defect[]): void {
