@@ -71,7 +71,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   'key versions': ['test/storage/data-store/level-snapshots.test.ts', 'test/storage/data-store/version-repair.test.ts'],
   compression: ['test/server/directory/compression.slow.test.ts'],
   reopening: ['test/storage/data-store/level-reopen.slow.test.ts'],
-  'data store': ['test/storage/data-store', 'test/fuzz'],
+  'data store': ['test/storage/data-store', 'test/storage/open-file.test.ts', 'test/fuzz'],
   space: [
     'test/storage/space-policy.test.ts',
     'test/storage/data-store/reclaim.test.ts',
