@@ -26,6 +26,7 @@ test('the defaults match the documentation', () => {
     },
     storage: {
       engine: 'classic-level',
+      compression: undefined,
       logDir: undefined,
       logBytes: undefined,
       segmentBytes: undefined,
