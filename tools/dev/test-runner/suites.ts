@@ -43,6 +43,7 @@ export const LISTED = {
     'sim/leases.slow.',
     'sim/life-cycle.slow.',
     'sim/scenarios.slow.',
+    'sim/space.slow.',
     'storage/data-store/corrupt-reads.slow.',
     'storage/data-store/level-damage.slow.',
     'storage/data-store/level-reopen.slow.',
