@@ -147,23 +147,24 @@ for (const [name, relieve] of Object.entries(RELIEFS)) {
   })
 }
 
+/** Each leaves an eighth of the keys. An empty shard would be compacted even without the sizes of its deleted values. */
+const REMOVED = KEYS.slice(0, (KEYS.length * 7) / 8)
 const DELETIONS: Record<string, (world: World) => Promise<void>> = {
-  'deleted keys': (world) => deleteEach(world, KEYS),
-  'a deleted range': (world) => deleteRange(world, undefined),
-  async 'expired keys'(world) {
-    await putAll(world, KEYS, VALUE, 15)
-    await world.sleep(20_000)
-  },
+  'deleted keys': (world) => deleteEach(world, REMOVED),
+  'a deleted range': (world) => deleteRange(world, KEYS[REMOVED.length]),
+  'expired keys': (world) => world.sleep(1_000 * TTL_SECONDS),
 }
 
 for (const [name, remove] of Object.entries(DELETIONS)) {
-  scenario(`the space of ${name} returns although there is room`, async (world) => {
-    if (name !== 'expired keys') await putAll(world, KEYS, VALUE)
+  const play = async (world: World): Promise<void> => {
+    await putAll(world, REMOVED, VALUE, name === 'expired keys' ? TTL_SECONDS : undefined)
+    await putAll(world, KEYS.slice(REMOVED.length), VALUE)
     await world.sleep(10_000)
     await remove(world)
     await world.sleep(30_000)
-    for (const { id, disk } of world.stores) assert.ok(disk.data.bytesIn(DATA_RANGE) < MiB / 2, `${id} keeps garbage`)
-  })
+    for (const { id, disk } of world.stores) assert.ok(disk.data.bytesIn(DATA_RANGE) < 2 * MiB, `${id} keeps garbage`)
+  }
+  scenario(`the space of ${name} returns although there is room`, play, { shards: 1 })
 }
 
 scenario(

@@ -25,7 +25,7 @@ export interface Survey {
   readonly extents: readonly Extent[]
   /** Why gaps between the replicas were left out. Compacting a corrupt table stops the store. */
   readonly hazard: string | undefined
-  /** The highest ratio of uncompressed to stored bytes among the extents, and at least 1. */
+  /** The highest ratio of uncompressed live bytes to bytes on disk among the extents, and at least 1. */
   readonly compressionRatio: number
 }
 
@@ -82,8 +82,7 @@ export class Surveyor {
       }
       const extent = await measureExtent(this.#kv, part, liveBytes)
       extents.push(extent)
-      const keptBytes = Math.max(GARBAGE_BYTES_MIN, extent.bytes - extent.garbageBytes)
-      compressionRatio = Math.max(compressionRatio, (part.liveBytes ?? 0) / keptBytes)
+      compressionRatio = Math.max(compressionRatio, (part.liveBytes ?? 0) / Math.max(GARBAGE_BYTES_MIN, extent.bytes))
     }
     return { extents, hazard, compressionRatio: Math.min(COMPRESSION_RATIO_MAX, compressionRatio) }
   }

@@ -324,16 +324,18 @@ function compactionAborts(directory: string): boolean {
     db.open().then(() => db.compactRange('\\x10', '\\x13')).then(() => db.close())`
   const { status, signal } = spawnSync(process.execPath, ['-e', script, path.join(directory, 'level')], { cwd: ROOT })
   assert.ok(status === 0 || signal === 'SIGABRT', `the compaction ended with ${status ?? signal}`)
+  // As a store does when it opens. Otherwise the next start would read all tables, as after an earlier release.
+  fs.copyFileSync(path.join(directory, 'level', 'CURRENT'), path.join(directory, 'level', 'CHECKED'))
   return signal === 'SIGABRT'
 }
 
-test('the start after a compaction has aborted the process checks all tables', async (t) => {
+test('the start after a compaction has twice aborted the process checks all tables', async (t) => {
   const running = await filled(t, 'none')
   await running.store.close()
   const { file, offset } = blockWith(running.directory, `older ${HIT}`)
   // The group in the block's first key becomes 0.
   flipBit(file, offset + 5, 1)
-  assert.ok(compactionAborts(running.directory))
+  for (let start = 0; start < 2; start++) assert.ok(compactionAborts(running.directory))
   await running.open('snappy', 0)
   assert.ok(running.isLost(HIT))
   await running.compact()
@@ -355,6 +357,7 @@ test('a flipped bit that a compaction meets first never yields a wrong value out
     fs.cpSync(running.directory, trial, { recursive: true })
     flipBit(path.join(trial, path.relative(running.directory, file)), place, bit)
     if (compactionAborts(trial)) {
+      assert.ok(compactionAborts(trial))
       fs.rmSync(running.directory, { recursive: true })
       fs.cpSync(trial, running.directory, { recursive: true })
       await running.open('snappy', 0)

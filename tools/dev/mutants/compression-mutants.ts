@@ -104,7 +104,7 @@ export const COMPRESSION_MUTANTS: readonly Mutant[] = [
     id: 'repeat the compaction that aborted the process',
     area: 'reopening',
     file: 'src/storage/engines/level/startup-check.ts',
-    before: 'await diedInFirstCompaction(directory)',
+    before: 'await keepsAborting(directory)',
     after: 'false',
     breaks: 'a store recovers from a corrupt block without an operator',
   },

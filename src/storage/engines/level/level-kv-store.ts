@@ -132,6 +132,8 @@ export class LevelKvStore implements KvStore {
           keyEncoding: 'utf8',
           valueEncoding: 'buffer',
           multithreading: true,
+          // A worker that created the database would delete the tables of one that has lost its CURRENT file.
+          createIfMissing: options.link === undefined,
           cacheSize: options.cacheBytes,
           writeBufferSize: options.writeBufferBytes,
           maxFileSize: options.tableBytes ?? tableBytesFor(),

@@ -35,18 +35,18 @@ export interface StartupCheckOptions {
 export async function checkAtStartup(options: StartupCheckOptions): Promise<LiveTable[]> {
   const { directory, corruption, links, pace } = options
   const tables = await (await Manifest.find(directory)).readOn()
-  if (await diedInFirstCompaction(directory)) corruption.setSuspect(true)
   for (const orphan of await links.orphans(tables)) {
     const defects = await checkTable(links.fileOf(orphan), orphan, { pace, stepBytes: URGENT_STEP_BYTES })
     if (defects?.length !== 0) record(options, orphan, [COMPACTED])
   }
   await links.clear()
+  const checksAll = corruption.isSuspect || (await keepsAborting(directory))
   const unverified: LiveTable[] = []
   let bytes = 0
   for (const table of [...tables.values()].sort((a, b) => b.number - a.number)) {
     const file = path.join(directory, nameOf(table))
     bytes += table.bytes
-    const isDeferred = !corruption.isSuspect && bytes > options.startupCheckBytes && (await links.add(table))
+    const isDeferred = !checksAll && bytes > options.startupCheckBytes && (await links.add(table))
     if (isDeferred) unverified.push(table)
     const defects = limited((await findDefects(options, file, table, isDeferred)) ?? [whole('is missing')])
     if (defects.length === 0) continue
@@ -59,14 +59,17 @@ export async function checkAtStartup(options: StartupCheckOptions): Promise<Live
 
 /**
  * LevelDB aborts the process if a compaction meets corrupt keys that are out of order, and repeats that compaction at
- * every start. Its information log then shows one that began, and none that ended.
+ * every start. Its last two information logs are then short, and end within a compaction.
  */
-async function diedInFirstCompaction(directory: string): Promise<boolean> {
-  const file = path.join(directory, 'LOG')
-  const stats = await fs.stat(file).catch(() => undefined)
-  if (stats === undefined || stats.size > SHORT_LOG_BYTES) return false
-  const log = await fs.readFile(file, 'latin1').catch(() => '')
-  return / Compacting \d+@/.test(log) && !log.includes(' compacted to: ')
+async function keepsAborting(directory: string): Promise<boolean> {
+  for (const name of ['LOG', 'LOG.old']) {
+    const file = path.join(directory, name)
+    const stats = await fs.stat(file).catch(() => undefined)
+    if (stats === undefined || stats.size > SHORT_LOG_BYTES) return false
+    const log = await fs.readFile(file, 'latin1').catch(() => '')
+    if (log.lastIndexOf(' Compacting ') <= log.lastIndexOf(' compacted to: ')) return false
+  }
+  return true
 }
 
 function record({ corruption, onFindings }: StartupCheckOptions, table: LiveTable, defects: readonly Defect[]): void {
