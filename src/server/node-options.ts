@@ -16,8 +16,6 @@ export interface NodeOptions extends StorageOptions {
   readonly overlayBytes: number
   /** See `DataStoreOptions`. */
   readonly runKeysMin?: number
-  /** See `MemoryBudget`. */
-  readonly memoryBytes?: number
   /** The disk reserve and warning thresholds. Uses the configuration defaults if absent. */
   readonly diskLimits?: DiskLimits
   /** The size of the change history. Uses the configuration default if absent. */

@@ -27,6 +27,7 @@ import {
   MemoryDisk,
   MemoryFormatMark,
   MemoryLog,
+  memtableBytesFor,
   NodeFiles,
   type Ownership,
   openSegmentLog,
@@ -58,6 +59,8 @@ export interface StorageOptions {
   readonly logBytes?: number | undefined
   readonly segmentBytes?: number | undefined
   readonly diskLimits?: DiskLimits
+  /** See `MemoryBudget`. It also sizes the engine's memtable. */
+  readonly memoryBytes?: number
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
@@ -130,6 +133,7 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
   const tables = engine === 'classic-level' && {
     compression,
     tableBytes: tableBytesFor(dataDisk?.capacityBytes),
+    writeBufferBytes: memtableBytesFor(dataDisk?.capacityBytes, options.memoryBytes),
     flushBytes: flushBytesFor(dataDisk?.capacityBytes),
   }
   if (engine === 'rocksdb' && dataDisk !== undefined) checkRocksReserve(options, dataDisk)

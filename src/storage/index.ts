@@ -36,7 +36,7 @@ export {
   reserveBytes,
   UNKNOWN_DISK,
 } from './directory/disk-space.ts'
-export { flushBytesFor, logBytesFor, segmentBytesFor, tableBytesFor } from './directory/file-sizes.ts'
+export { flushBytesFor, logBytesFor, memtableBytesFor, segmentBytesFor, tableBytesFor } from './directory/file-sizes.ts'
 export { type FormatMark, MemoryFormatMark } from './directory/format-mark.ts'
 export { requireFsync } from './directory/fsync-permission.ts'
 export { acquireLogDirectory } from './directory/log-directory.ts'

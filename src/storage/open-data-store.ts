@@ -255,7 +255,7 @@ function levelLocation(
     corruption,
     scrubber,
     staging: new FileStaging(files.snapshots),
-    measureOverlap: async () => tableOverlap(await scrubber.listTables(), tableBytes),
+    measureOverlap: async () => tableOverlap(await scrubber.listTables(), tableBytes, database.writeBufferBytes),
     isEmpty: async () => !(await hasEngine(database.directory)),
     open: () =>
       files.open(async () => {

@@ -21,6 +21,14 @@ export function tableBytesFor(capacityBytes = Number.POSITIVE_INFINITY): number 
 }
 
 /**
+ * The size of LevelDB's memtable. A larger one makes fewer compactions, but two may be in memory, and up to twelve in
+ * level 0 must fit into the disk's reserve. `memoryBytes` is the store's memory budget.
+ */
+export function memtableBytesFor(capacityBytes = Number.POSITIVE_INFINITY, memoryBytes = 0): number {
+  return clamp(Math.min(capacityBytes / 400, memoryBytes / 32), 2 * tableBytesFor(capacityBytes), 64 * MiB)
+}
+
+/**
  * Limits `storage.overlayBytes` on LevelDB. A flush becomes one table in level 0, however large it is, and a compaction
  * rewrites all of these at once. That must fit into the disk's reserve.
  */

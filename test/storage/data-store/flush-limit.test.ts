@@ -1,7 +1,7 @@
 /** The size of LevelDB's flushes follows the size of the disk. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { flushBytesFor } from '../../../src/storage/index.ts'
+import { flushBytesFor, memtableBytesFor } from '../../../src/storage/index.ts'
 import { openStore, temporaryDirectory } from './support.ts'
 
 const MiB = 1024 * 1024
@@ -17,4 +17,10 @@ test('the overlay is full at 1% of the disk, between 4 MiB and its configured li
     await store.close()
   }
   assert.deepEqual(limits, [4, 8, 12])
+})
+
+test('the memtable grows only if both the disk and the memory budget allow it', () => {
+  const sizeOf = (diskMiB: number, memoryMiB: number) => memtableBytesFor(diskMiB * MiB, memoryMiB * MiB) / MiB
+  assert.deepEqual([sizeOf(400, 2_048), sizeOf(3_200, 2_048), sizeOf(12_800, 2_048)], [2, 16, 32])
+  assert.deepEqual([sizeOf(1e6, 32), sizeOf(1e6, 1_024), sizeOf(1e6, 65_536)], [16, 32, 64])
 })

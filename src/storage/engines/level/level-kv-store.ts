@@ -54,6 +54,8 @@ const TABLE_OPTIONS = {
 const OPEN_TABLES_MAX = 5_000
 /** Several installations write at once, and must leave room in level 0 for the flushes that requests wait for. */
 const BACKGROUND_FACTOR = 8
+/** The write throttle and the indexes of the undo log do not grow with a memtable beyond this size. */
+const BASE_MEMTABLE_BYTES = 16 * 1024 * 1024
 
 /** An undo file's index has a few dozen bytes per key. */
 const UNDO_INDEX = { cacheBytes: 1024 * 1024, tableBytes: 1024 * 1024, isTemporary: true }
@@ -99,7 +101,9 @@ export class LevelKvStore implements KvStore {
     this.#handle = handle
     this.#level = level
     const countTables = (): number => (handle.isOpen ? Number(level.getProperty('leveldb.num-files-at-level0')) : 0)
-    const throttle = new WriteThrottle(countTables, writeBufferBytes / (remote === undefined ? 1 : BACKGROUND_FACTOR))
+    // The time to drain level 0 follows its bytes, so a large memtable must not shorten the delay per byte.
+    const unitBytes = Math.min(writeBufferBytes, BASE_MEMTABLE_BYTES)
+    const throttle = new WriteThrottle(countTables, unitBytes / (remote === undefined ? 1 : BACKGROUND_FACTOR))
     this.#coordinator = remote ?? new LocalCoordinator(this.#createUndoLog(options))
     this.#reads = new LevelReads(handle, this.#coordinator)
     this.#batchOwner = {
@@ -113,7 +117,7 @@ export class LevelKvStore implements KvStore {
   }
 
   #createUndoLog(options: LevelOptions): UndoLog {
-    const writeBufferBytes = options.writeBufferBytes / 2
+    const writeBufferBytes = Math.min(options.writeBufferBytes, BASE_MEMTABLE_BYTES) / 2
     return new UndoLog({
       directory: undoDirectory(options),
       engine: this,

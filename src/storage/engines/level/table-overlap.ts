@@ -17,12 +17,16 @@ interface Table {
   readonly last: EngineKey
 }
 
-export function tableOverlap(tables: readonly LiveTable[], tableBytes: number): Overlap {
+export function tableOverlap(
+  tables: readonly LiveTable[],
+  tableBytes: number,
+  memtableBytes = 2 * tableBytes,
+): Overlap {
   const usualBytes = 2 * (FANOUT + 1) * tableBytes
   const largestBytes = total([...tables].sort((a, b) => b.bytes - a.bytes).slice(0, FANOUT + 1))
   if (largestBytes <= usualBytes) return () => usualBytes
   const levels = Array.from({ length: LEVELS }, (_, level) => tablesOf(tables, level))
-  const anywhereBytes = Math.max(usualBytes, triggeredBytes(levels, tableBytes))
+  const anywhereBytes = Math.max(usualBytes, triggeredBytes(levels, memtableBytes))
   return ({ start, end }) => {
     const steps = levels.slice(2).map((lower, index) => {
       const edgeBytes = (key: EngineKey, outwards: readonly Table[]): number => {
@@ -41,10 +45,9 @@ export function tableOverlap(tables: readonly LiveTable[], tableBytes: number): 
 }
 
 /** The largest merge that any step can cause: that of level 0, or of any table in a level that overflows. */
-function triggeredBytes(levels: readonly (readonly Table[])[], tableBytes: number): number {
+function triggeredBytes(levels: readonly (readonly Table[])[], memtableBytes: number): number {
   let bytes = total(levels.slice(0, 2).flat())
-  // The memtable.
-  let arrivingBytes = 2 * tableBytes
+  let arrivingBytes = memtableBytes
   for (const [level, tables] of levels.entries()) {
     arrivingBytes += total(tables)
     if (arrivingBytes < FANOUT ** level * MiB) continue
