@@ -17,8 +17,8 @@ export interface InProcessOptions {
   /** Defaults to the engine of an existing directory, and otherwise to `classic-level`. */
   readonly engine?: 'classic-level' | 'rocksdb' | 'memory'
   /**
-   * The compression of new tables on `classic-level`. If unset, a directory compresses if it has done so before. Releases
-   * up to 0.5.0 refuse such a directory. `rocksdb` rejects `snappy`.
+   * The compression of new tables on `classic-level`. A new directory defaults to `snappy`, and an existing one does if it
+   * has been compressed before. Releases up to 0.5.0 refuse such a directory. `rocksdb` rejects `snappy`.
    */
   readonly compression?: 'snappy' | 'none'
   readonly logger?: Logger

@@ -35,8 +35,12 @@ test('a directory is compressed on request, stays so without the option, and kee
   for (const key of 'abcde') assert.equal(Buffer.from((await db.get(key)) ?? '').toString(), valueFor(key))
 })
 
+test('a new directory is compressed by default', async () => {
+  assert.equal(await compresses(newDirectory(), 'a'), true)
+})
+
 test('the option applies with a gateway', async () => {
-  assert.equal(await compresses(newDirectory(), 'a', { compression: 'snappy', gateway: {} }), true)
+  assert.equal(await compresses(newDirectory(), 'a', { compression: 'none', gateway: {} }), false)
 })
 
 test('the engine compresses only once the mark is durable', async () => {
@@ -83,7 +87,7 @@ test('RocksDB and unknown names are rejected', async () => {
 
 test('a store that joins follows the choice of the founders, unless it has its own', async (t) => {
   const start = await newCluster(t, ['s1'])
-  const { store } = await start('s1', { compression: 'snappy' })
+  const { store } = await start('s1')
   const [plain, rocks, added] = await Promise.all([
     start('s2', { compression: 'none' }),
     start('s3', { engine: 'rocksdb' }),

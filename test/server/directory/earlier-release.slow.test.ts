@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import path from 'node:path'
 import { test } from 'node:test'
+import { openStore } from '../../../src/index.ts'
 import { EarlierBuild, RELEASES, reasonToSkip } from '../../support/earlier-build.ts'
 import { newDirectory, startOwner } from './support.ts'
 
@@ -16,6 +17,8 @@ test('either release respects an owner that has copied its directory', {
     [{}, earlier],
   ]) {
     const dir = newDirectory()
+    // The earlier release refuses a compressed directory.
+    await (await openStore(dir, { compression: 'none' })).close()
     const [owner, successor] = [startOwner(t, dir, first), startOwner(t, dir, second)]
     await owner.run('open', 'copy')
     assert.equal(await successor.send('open'), 'STORE_LOCKED')
