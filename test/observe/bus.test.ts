@@ -213,7 +213,7 @@ test('text and JSON outputs write one line per event', async () => {
     clock: virtualClock(),
     outputs: [{ output: jsonOutput(stream('json')) }, { output: consoleOutput(stream('text')) }],
   })
-  bus.emit({ type: 'snapshot_failed', group: 3, peer: 's2', data: { reason: 'evil\nline \u001b[31m' } })
+  bus.emit({ type: 'snapshot_failed', group: 3, peer: 's2', data: { reason: 'evil\nline \u001b[31m \u009b\u2028' } })
   await bus.flush()
   assert.deepEqual(JSON.parse(lines.json), {
     level: 40,
@@ -222,8 +222,11 @@ test('text and JSON outputs write one line per event', async () => {
     store: 's1',
     group: 3,
     peer: 's2',
-    data: { reason: 'evil\nline \u001b[31m' },
+    data: { reason: 'evil\nline \u001b[31m \u009b\u2028' },
     msg: 'snapshot_failed',
   })
-  assert.equal(lines.text, '12:00:00.000Z warn  s1 snapshot_failed group=3 peer=s2 reason=evil\\nline \\u001b[31m\n')
+  assert.equal(
+    lines.text,
+    '12:00:00.000Z warn  s1 snapshot_failed group=3 peer=s2 reason=evil\\nline \\u001b[31m \\u009b\\u2028\n',
+  )
 })
