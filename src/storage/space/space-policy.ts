@@ -87,6 +87,8 @@ export interface SpacePlan {
   readonly shortensLogs: boolean
   /** Also drop the entries that are kept for absent members. */
   readonly dropsRetainedEntries: boolean
+  /** Also drop the entries that a slow follower or the analysis of an inconsistent shard needs. */
+  readonly dropsNeededEntries: boolean
   readonly prunesIndex: boolean
   /** The most rewarding first, because they make room for the others. */
   readonly compactions: readonly Extent[]
@@ -102,6 +104,7 @@ export function planSpace({ disk, log, index, engine }: SpaceState): SpacePlan {
     isUrgent: isUrgentAt(pressure),
     shortensLogs: log !== undefined && (isFull || log.bytes > log.limitBytes),
     dropsRetainedEntries: log !== undefined && (isFull || spareBytes(disk) < logMarginBytes),
+    dropsNeededEntries: log !== undefined && isFull,
     prunesIndex: index !== undefined && isPruningDue(index, isFull),
     compactions: planCompactions(engine?.extents ?? [], pressure, disk),
     pauseRatio: RULES[pressure].pauseRatio,

@@ -17,7 +17,7 @@
  * its oldest entries to the byte limits, and after all other logs. That holds on followers too: they may lead next, and
  * do not know what the other members have.
  */
-import { DEFAULTS, isBelowReserve } from '../../base/index.ts'
+import { DEFAULTS } from '../../base/index.ts'
 import { inconsistentShards } from '../../machine/index.ts'
 import { planSpace, type SpacePlan } from '../../storage/index.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -104,9 +104,9 @@ export class LogCompactor {
 
   /** Must be called after each flush. */
   applyRules(nowMs: number): void {
-    const { replicas, options, disk, map, settings } = this.#store
+    const { replicas, options, map, settings } = this.#store
     const inconsistent = new Set(inconsistentShards(map.map, settings.config).map(({ shard }) => shard.id))
-    const { shortensLogs, dropsRetainedEntries } = this.#plan()
+    const { shortensLogs, dropsRetainedEntries, dropsNeededEntries } = this.#plan()
     this.#keepsWatermarks = !dropsRetainedEntries && options.logLimits.isInMemory !== true
     this.#lastPassMs = nowMs
     const retained = new Set<Replica>()
@@ -115,7 +115,7 @@ export class LogCompactor {
     for (const replica of replicas.values()) {
       // A restarted store learns the findings together with the map.
       const isRetained = inconsistent.has(replica.group) || map.map.shards.length === 0
-      if (isRetained && !isBelowReserve(disk.state)) {
+      if (isRetained && !dropsNeededEntries) {
         retained.add(replica)
         this.#keepNewest(replica, LOG_BYTES_ENOUGH, this.#watermark(replica))
       } else {
@@ -142,8 +142,7 @@ export class LogCompactor {
           this.#keepNewest(replica, Math.max(sharedBytes / retained.size, storedBytes(replica) - excess))
       })
     // A follower with a full disk responds but receives nothing. It must not stop the writes of its leader too.
-    if (isBelowReserve(disk.state))
-      this.#shortenLargest(bytes, (replica) => this.#shorten(replica, replica.log.flushed.index))
+    if (dropsNeededEntries) this.#shortenLargest(bytes, (replica) => this.#shorten(replica, replica.log.flushed.index))
   }
 
   /** Discards all flushed entries that no responsive follower above `laggardLimit` needs. */
