@@ -262,7 +262,7 @@ export interface DataStore {
   readonly undoBytes: number
   /** The size of a range in the engine's files: compressed, with garbage, and without writes that are still in memory. */
   diskBytes(range: KeyRange): Promise<number>
-  /** Makes the engine write its memtable, so that `diskBytes` includes all flushed writes. */
+  /** Makes the engine write its memtable, so that `diskBytes` includes all flushed writes, if the disk has room. */
   settle(): Promise<void>
   /**
    * Estimates a shard's uncompressed size. The range is counted incrementally, up to `itemsMax` records per call,

@@ -381,7 +381,7 @@ export class OverlayDataStore implements DataStore {
   }
 
   settle(): Promise<void> {
-    return this.#failure === undefined ? this.#kv.settle() : Promise.reject(this.#failure)
+    return this.#failure === undefined ? this.#reclaimer.settle() : Promise.reject(this.#failure)
   }
 
   scanSize(range: KeyRange, version: number, itemsMax: number, signal?: Interruption): Promise<RangeSize> {

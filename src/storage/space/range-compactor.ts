@@ -38,6 +38,8 @@ export class RangeCompactor {
    * LevelDB repeats the level-0 step of a manual compaction until no level-0 table reaches the previous step's last key,
    * and other compactions rarely get a turn. Steady writes with TTLs or ascending keys would keep it repeating, and each
    * step rewrites all earlier ones. Deleting ever lower keys above all records makes each new table end before the last.
+   *
+   * The last deletion follows the compaction, because LevelDB reports a failed one only by rejecting the next write.
    */
   async #markUntil(compaction: Promise<void>): Promise<void> {
     const ended = Promise.allSettled([compaction]).then(() => true)
@@ -48,9 +50,11 @@ export class RangeCompactor {
       })
       const hasEnded = await Promise.race([ended, due])
       timer?.cancel()
-      if (hasEnded || this.#stopped) return await compaction
+      if (this.#stopped) break
       await this.#delete([topKey(rank)]).catch((error: unknown) => ended.then(() => Promise.reject(error)))
+      if (hasEnded) break
     }
+    await compaction
   }
 
   async #delete(keys: readonly EngineKey[]): Promise<void> {

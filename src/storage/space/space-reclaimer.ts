@@ -41,7 +41,7 @@ const STOPPING = 'the store is stopping'
 export interface SpaceReclaimerOptions {
   readonly kv: KvStore & RawReader
   /** The same engine, if it is LevelDB. */
-  readonly level?: Pick<LevelKvStore, 'undoLog'> | undefined
+  readonly level?: Pick<LevelKvStore, 'undoLog' | 'reopenings'> | undefined
   readonly clock: Clock
   readonly ledger: RangeLedger
   readonly pruner: ExpiryPruner
@@ -59,8 +59,6 @@ export interface SpaceReclaimerOptions {
 interface Round extends Survey {
   readonly context: SpaceContext
   readonly overlap: Overlap
-  /** The most that a compaction writes for each byte on disk. */
-  readonly expansion: number
   /** A bound of the engine's live data, read on demand. */
   liveBytes?: number
 }
@@ -86,6 +84,9 @@ export class SpaceReclaimer {
   #engineBytes = 0
   /** The part of the overlap that applies to every range. */
   #overlapBytes = 0
+  /** The most that a compaction writes for each byte on disk. */
+  #expansion = 1
+  #context: SpaceContext | undefined
   /** The size of the live tables when obsolete ones were last deleted, or undefined after a compaction. */
   #settledBytes: number | undefined = 0
   /** Until then, the disk's figures may include the output of a finished compaction. */
@@ -133,6 +134,7 @@ export class SpaceReclaimer {
   reclaim(context: SpaceContext): void {
     const { clock, ledger, pruner, measureOverlap, level, track } = this.#options
     const disk = context.disk()
+    this.#context = context
     // Snapshots may use the first half of the reserve. The rest is needed to free space.
     if (level !== undefined) level.undoLog.freeBytesMin = (disk?.reserveBytes ?? 0) / 2
     if (this.#stopped) return
@@ -226,7 +228,8 @@ export class SpaceReclaimer {
     const overlap = (await measureOverlap?.()) ?? (() => 0)
     this.#engineBytes = await kv.approximateBytes(WHOLE_ENGINE)
     this.#overlapBytes = overlap(WHOLE_ENGINE)
-    return { ...survey, context, overlap, expansion: expandsTables ? survey.compressionRatio : 1 }
+    this.#expansion = expandsTables ? survey.compressionRatio : 1
+    return { ...survey, context, overlap }
   }
 
   /** Returns undefined until the snapshots that were open at the first attempt have closed. */
@@ -245,9 +248,10 @@ export class SpaceReclaimer {
 
   /** Compacts a range, in slices if the disk has no room for all of it. Returns the space that was missing, or 0. */
   async #compact(round: Round, job: Job): Promise<number> {
-    const { kv, clock, flushed } = this.#options
+    const { kv, clock, flushed, level } = this.#options
     await flushed()
-    const bytes = round.expansion * (await kv.approximateBytes(job))
+    const reopenings = level?.reopenings
+    const bytes = this.#expansion * (await kv.approximateBytes(job))
     // Garbage that a snapshot retains is rewritten too, so the live records are then no bound.
     const isPinned = this.#snapshots.size > 0
     const sliceBytesMin = isPinned ? bytes : Math.min(bytes, SLICE_SHARE * this.#overlapBytes)
@@ -265,6 +269,8 @@ export class SpaceReclaimer {
         this.#staleUntilMs = clock.nowMs() + MEASUREMENT_MS
       })
     }
+    // A corrupt block has ended the compaction, and has been excised since.
+    if (level?.reopenings !== reopenings) return await this.#compact(round, job)
     job.clear()
     return 0
   }
@@ -277,8 +283,8 @@ export class SpaceReclaimer {
     isPinned: boolean,
   ): Promise<{ readonly missing: number; readonly output: number }> {
     const { kv, clock, level } = this.#options
-    const overlapBytes = round.expansion * round.overlap(range)
-    const storedBytes = round.expansion * this.#engineBytes
+    const overlapBytes = this.#expansion * round.overlap(range)
+    const storedBytes = this.#expansion * this.#engineBytes
     const room = (): { missing: number; output: number } => {
       const engineBytes = Math.min(storedBytes, (isPinned ? undefined : round.liveBytes) ?? storedBytes)
       const output = outputBytes({ rangeBytes, overlapBytes, engineBytes })
@@ -300,13 +306,18 @@ export class SpaceReclaimer {
    */
   async #deleteObsoleteTables(context: SpaceContext): Promise<void> {
     const { kv, level } = this.#options
-    const disk = context.disk()
-    const isWorthwhile = this.#settledBytes === undefined || spareBytes(disk) < this.#overlapBytes
+    const isWorthwhile = this.#settledBytes === undefined || spareBytes(context.disk()) < this.#overlapBytes
     if (level === undefined || this.#stopped || !isWorthwhile) return
-    const engineBytes = await kv.approximateBytes(WHOLE_ENGINE)
-    if (engineBytes === this.#settledBytes) return
-    const neededBytes = outputBytes({ rangeBytes: 0, overlapBytes: LEVEL_0_SHARE * this.#overlapBytes, engineBytes })
-    if (disk !== undefined && disk.availableBytes < neededBytes) return
+    if ((await kv.approximateBytes(WHOLE_ENGINE)) !== this.#settledBytes) await this.settle(context)
+  }
+
+  /** Makes the engine write its memtable, unless the disk has no room for the compaction that this can start. */
+  async settle(context = this.#context): Promise<void> {
+    const { kv } = this.#options
+    const engineBytes = this.#expansion * (await kv.approximateBytes(WHOLE_ENGINE))
+    const overlapBytes = this.#expansion * LEVEL_0_SHARE * this.#overlapBytes
+    const disk = context?.disk()
+    if (disk !== undefined && disk.availableBytes < outputBytes({ rangeBytes: 0, overlapBytes, engineBytes })) return
     await kv.settle()
     this.#settledBytes = await kv.approximateBytes(WHOLE_ENGINE)
   }

@@ -123,6 +123,14 @@ async function stoppedByCompaction(t: TestContext, older?: Compression): Promise
   return running
 }
 
+function contextWith(availableBytes: number): SpaceContext {
+  return {
+    disk: () => ({ capacityBytes: 100 * MiB, availableBytes, reserveBytes: 0, state: 'ample' }),
+    ranges: () => [ALL],
+    hasDamagedReplicas: () => false,
+  }
+}
+
 async function chunksOf(store: DataStore, group: number): Promise<Uint8Array[]> {
   const source = store.exportSnapshot(group, rangeOf(group))
   const chunks: Uint8Array[] = []
@@ -265,11 +273,6 @@ test('after a return to uncompressed tables, a compaction needs room for their l
   const compressed = await filled(t)
   await compressed.store.scanSize(ALL, 1, 10_000)
   await compressed.store.scanSize(ALL, 1, 10_000)
-  const contextWith = (availableBytes: number): SpaceContext => ({
-    disk: () => ({ capacityBytes: 100 * MiB, availableBytes, reserveBytes: 0, state: 'ample' }),
-    ranges: () => [ALL],
-    hasDamagedReplicas: () => false,
-  })
   assert.equal(await compressed.store.compact(contextWith(3 * MiB)), undefined)
   await compressed.write()
   await compressed.store.close()
@@ -391,6 +394,38 @@ test('the engine is not reopened with a corrupt write-ahead log, whose batches i
   flipBit(path.join(level, fs.readdirSync(level).find((name) => name.endsWith('.log')) ?? assert.fail()), 100_000)
   await assert.rejects(running.enableCompression(), isDamaged)
   await assert.rejects(running.store.scan({ ...PAGE, ...rangeOf(1) }), withCode('IO_ERROR'))
+})
+
+test('the engine is not reopened with a write-ahead log that has lost its last batches', async (t) => {
+  const running = await new Running().open(undefined)
+  t.after(() => running.store.close())
+  await running.fill(1)
+  const level = path.join(running.directory, 'level')
+  const log = path.join(level, fs.readdirSync(level).find((name) => name.endsWith('.log')) ?? assert.fail())
+  const { size } = fs.statSync(log)
+  await running.fill(2)
+  fs.truncateSync(log, size)
+  await assert.rejects(running.enableCompression(), isDamaged)
+  await assert.rejects(running.store.scan({ ...PAGE, ...rangeOf(2) }), withCode('IO_ERROR'))
+})
+
+test('a requested compaction is repeated after a corrupt block has ended it', async (t) => {
+  const running = await filled(t)
+  makeUndecodable(blockWith(running.directory, valueFor(HIT)))
+  assert.equal(await running.store.compact(contextWith(100 * MiB)), undefined)
+  assert.deepEqual([running.failures, running.isLost(HIT)], [[], true])
+  assert(!blocksOf(running.directory).some(({ content }) => content.includes(`older ${keyOf(3, 0)}`)))
+})
+
+test('the memtable is not written for a size estimate if the disk has no room', async (t) => {
+  const running = await new Running().open('snappy')
+  t.after(() => running.store.close())
+  await running.fill(1)
+  for (const availableBytes of [MiB, 100 * MiB]) {
+    running.store.reclaim(contextWith(availableBytes))
+    await running.store.settle()
+    assert.equal((await running.store.diskBytes(ALL)) > 0, availableBytes > MiB)
+  }
 })
 
 test('a write that fails with an I/O error is never repeated', async (t) => {

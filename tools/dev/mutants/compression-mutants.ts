@@ -69,6 +69,22 @@ export const COMPRESSION_MUTANTS: readonly Mutant[] = [
     breaks: 'no batch is lost silently',
   },
   {
+    id: 'reopen with a truncated write-ahead log',
+    area: 'reopening',
+    file: `${LEVEL}/level-handle.ts`,
+    before: 'await verify?.()',
+    after: '',
+    breaks: 'no batch is lost silently',
+  },
+  {
+    id: 'take a failed compaction for complete',
+    area: 'reopening',
+    file: 'src/storage/space/space-reclaimer.ts',
+    before: 'level?.reopenings !== reopenings',
+    after: 'false',
+    breaks: 'a compaction that reports success has freed its range',
+  },
+  {
     id: 'reopen while a worker has the database open',
     area: 'reopening',
     file: `${LEVEL}/level-kv-store.ts`,

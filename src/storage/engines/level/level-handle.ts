@@ -82,9 +82,11 @@ export class LevelHandle implements Suspendable {
     await this.level.close()
   }
 
-  async resume(options: OpenOptions = {}): Promise<void> {
+  /** `verify` runs before any user is admitted. */
+  async resume(options: OpenOptions = {}, verify?: () => Promise<void>): Promise<void> {
     // Without its CURRENT file, LevelDB would create a new database and delete the tables.
     await this.open({ ...options, createIfMissing: false })
+    await verify?.()
     this.#admit()
     this.#waiting = undefined
   }

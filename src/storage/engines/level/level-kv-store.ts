@@ -7,6 +7,7 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
+import { isDeepStrictEqual } from 'node:util'
 import { assert, extended, isError } from '../../../base/index.ts'
 import { DataStoreError } from '../../data-store.ts'
 import { tableBytesFor } from '../../directory/file-sizes.ts'
@@ -204,19 +205,36 @@ export class LevelKvStore implements KvStore {
 
   /**
    * Closes the database in all threads, and runs `steps`, which must call `open`. Every other writer must be excluded.
-   * After a failure, all later calls reject.
+   * It rejects with DAMAGED if the keys in `markers` differ afterwards, which means that writes were lost. After a
+   * failure, all later calls reject.
    */
-  async reopen(steps: (open: () => Promise<void>) => Promise<void>): Promise<void> {
+  async reopen(markers: EngineRange, steps: (open: () => Promise<void>) => Promise<void>): Promise<void> {
     const workers = [...this.#local.workerHandles]
+    const readMarkers = (): Promise<string[] | undefined> =>
+      this.#level
+        .keys({ gte: markers.start, lt: markers.end })
+        .all()
+        // The read can reach a corrupt block beside the range.
+        .catch(() => undefined)
+    const before = await readMarkers()
+    const verify = async (): Promise<void> => {
+      const after = await readMarkers()
+      if (before !== undefined && after !== undefined && !isDeepStrictEqual(before, after))
+        throw new DataStoreError('DAMAGED', "the engine's log has lost writes")
+    }
     try {
       await Promise.all(workers.map((worker) => worker.suspend()))
       await this.#handle.suspend()
-      await steps(() => this.#handle.resume(TABLE_OPTIONS[this.compression]))
+      await steps(() => this.#handle.resume(TABLE_OPTIONS[this.compression], verify))
     } catch (error) {
       for (const handle of [this.#handle, ...workers]) handle.abandon()
       throw engineError(error, 'reopen the database')
     }
     await Promise.all(workers.map((worker) => worker.resume()))
+  }
+
+  get reopenings(): number {
+    return this.#handle.suspensions
   }
 
   /** Returns the link for one worker task. Close it when the task has ended. */

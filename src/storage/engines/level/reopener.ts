@@ -8,6 +8,7 @@
 import { DataStoreError } from '../../data-store.ts'
 import { type Ownership, syncDirectoryAsync } from '../../files/index.ts'
 import type { EngineRange } from '../../kv-store.ts'
+import { SEQUENCE_RANGE } from '../../layout.ts'
 import type { LevelKvStore } from './level-kv-store.ts'
 import type { TableScrubber } from './table-scrubber.ts'
 import { markChecked } from './version-repair.ts'
@@ -51,10 +52,10 @@ export class Reopener {
 
   #reopen(whileClosed: () => Promise<void>): Promise<void> {
     const { directory, engine, scrubber, ownership } = this.#options
-    return engine.reopen(async (open) => {
+    return engine.reopen(SEQUENCE_RANGE, async (open) => {
       const loss = await ownership?.check()
       if (loss !== undefined) throw new DataStoreError('IO_ERROR', loss.message, { cause: loss })
-      // LevelDB skips a corrupt part of its log, and only a start compares the batch sequences.
+      // LevelDB skips a corrupt part of its log, and would then delete the evidence.
       await verifyLogs(directory)
       await whileClosed()
       this.#excisions = scrubber.excisions
