@@ -61,6 +61,8 @@ export interface StorageOptions {
   readonly diskLimits?: DiskLimits
   /** See `MemoryBudget`. It also sizes the engine's memtable. */
   readonly memoryBytes?: number
+  /** Whether the process may run many stores with the same budget, whose memtables must therefore not grow with it. */
+  readonly sharesMemory?: boolean
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
@@ -133,7 +135,7 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
   const tables = engine === 'classic-level' && {
     compression,
     tableBytes: tableBytesFor(dataDisk?.capacityBytes),
-    writeBufferBytes: memtableBytesFor(dataDisk?.capacityBytes, options.memoryBytes),
+    writeBufferBytes: memtableBytesOf(options, dataDisk),
     flushBytes: flushBytesFor(dataDisk?.capacityBytes),
   }
   if (engine === 'rocksdb' && dataDisk !== undefined) checkRocksReserve(options, dataDisk)
@@ -186,6 +188,12 @@ function checkRocksReserve(
     'RocksDB compactions may fill this disk; use a larger disk or set storage.disk.reserve (see "Disk space" in the manual)',
     { capacityBytes, reserveBytes: reserve },
   )
+}
+
+function memtableBytesOf(options: StorageOptions, disk: DiskSpace | undefined): number {
+  const { diskLimits = DISK_LIMITS_DEFAULT, memoryBytes = 0, sharesMemory } = options
+  const reserve = disk === undefined ? Number.POSITIVE_INFINITY : reserveBytes(diskLimits, disk.capacityBytes)
+  return memtableBytesFor(disk?.capacityBytes, reserve, sharesMemory === true ? 0 : memoryBytes)
 }
 
 /** A log disk is normally small, so it stands for the store only when it is nearly full. */

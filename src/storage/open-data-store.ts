@@ -233,14 +233,15 @@ function levelLocation(
   engine: Extract<DataEngine, { kind: 'classic-level' }>,
   options: DataStoreOptions,
 ): EngineLocation {
-  const { clock, startupCheckBytes = STARTUP_CHECK_BYTES_DEFAULT } = options
-  const { tableBytes = tableBytesFor() } = engine
+  const { tableBytes = tableBytesFor(), writeBufferBytes = 2 * tableBytes } = engine
+  // The check must cover the four tables of level 0, which the engine may compact as soon as it opens.
+  const { clock, startupCheckBytes = Math.max(STARTUP_CHECK_BYTES_DEFAULT, 4 * writeBufferBytes) } = options
   const database: LevelOptions = {
     directory: path.resolve(engine.directory, ENGINE_DIRECTORIES[engine.kind]),
     // A cached copy of a block would outlive its excision, and could hide keys from the deletion of their replica.
     cacheBytes: 0,
     compression: engine.compression?.current ?? 'none',
-    writeBufferBytes: engine.writeBufferBytes ?? 2 * tableBytes,
+    writeBufferBytes,
     tableBytes,
   }
   const files = new EngineFiles(engine.directory, database.directory, options.ownership)
@@ -255,7 +256,7 @@ function levelLocation(
     corruption,
     scrubber,
     staging: new FileStaging(files.snapshots),
-    measureOverlap: async () => tableOverlap(await scrubber.listTables(), tableBytes, database.writeBufferBytes),
+    measureOverlap: async () => tableOverlap(await scrubber.listTables(), tableBytes, writeBufferBytes),
     isEmpty: async () => !(await hasEngine(database.directory)),
     open: () =>
       files.open(async () => {

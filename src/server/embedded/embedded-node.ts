@@ -40,6 +40,7 @@ export function inProcessSettings(
     dir,
     engine,
     compression,
+    sharesMemory: true,
     ...DEFAULTS.storage,
     bootstrap,
     ...(splits === false ? { placement: WITHOUT_SPLITS } : {}),

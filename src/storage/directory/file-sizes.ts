@@ -24,8 +24,9 @@ export function tableBytesFor(capacityBytes = Number.POSITIVE_INFINITY): number 
  * The size of LevelDB's memtable. A larger one makes fewer compactions, but two may be in memory, and up to twelve in
  * level 0 must fit into the disk's reserve. `memoryBytes` is the store's memory budget.
  */
-export function memtableBytesFor(capacityBytes = Number.POSITIVE_INFINITY, memoryBytes = 0): number {
-  return clamp(Math.min(capacityBytes / 400, memoryBytes / 32), 2 * tableBytesFor(capacityBytes), 64 * MiB)
+export function memtableBytesFor(capacityBytes: number | undefined, reserveBytes: number, memoryBytes: number): number {
+  const bytes = Math.min((capacityBytes ?? Number.POSITIVE_INFINITY) / 400, reserveBytes / 16, memoryBytes / 32)
+  return clamp(bytes, 2 * tableBytesFor(capacityBytes), 64 * MiB)
 }
 
 /**

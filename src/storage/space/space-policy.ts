@@ -40,7 +40,7 @@ const JOINED_BYTES = { min: MiB, max: 64 * MiB }
 const PRUNE_MS = { min: 5_000, max: 3_600_000, maxWhileFull: 60_000 }
 /** Log entries for absent members are dropped this far above the reserve, before they make the store reject writes. */
 const LOG_MARGIN = { bytes: 256 * MiB, limitShare: 1 / 4 }
-/** Room for the memtable and for concurrent log writes. */
+/** Room for concurrent writes. */
 const COMPACTION_MARGIN_BYTES = 2 * MiB
 /** While the store accepts new data, a compaction leaves the smaller of these shares for it. */
 const WRITERS = { reserveShare: 0.25, diskShare: 0.025 }
@@ -201,10 +201,12 @@ export interface CompactionBounds {
   readonly overlapBytes: number
   /** The data that the whole engine keeps. */
   readonly engineBytes: number
+  /** The table of the memtable, which is written first and then frees its log. */
+  readonly memtableBytes?: number
 }
 
-export function outputBytes({ rangeBytes, overlapBytes, engineBytes }: CompactionBounds): number {
-  return COMPACTION_MARGIN_BYTES + Math.min(engineBytes, rangeBytes + overlapBytes)
+export function outputBytes({ rangeBytes, overlapBytes, engineBytes, memtableBytes = 0 }: CompactionBounds): number {
+  return COMPACTION_MARGIN_BYTES + Math.max(memtableBytes, Math.min(engineBytes, rangeBytes + overlapBytes))
 }
 
 /**

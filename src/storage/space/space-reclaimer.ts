@@ -41,7 +41,7 @@ const STOPPING = 'the store is stopping'
 export interface SpaceReclaimerOptions {
   readonly kv: KvStore & RawReader
   /** The same engine, if it is LevelDB. */
-  readonly level?: Pick<LevelKvStore, 'undoLog' | 'reopenings'> | undefined
+  readonly level?: Pick<LevelKvStore, 'undoLog' | 'reopenings' | 'memtableBytes'> | undefined
   readonly clock: Clock
   readonly ledger: RangeLedger
   readonly pruner: ExpiryPruner
@@ -84,8 +84,8 @@ export class SpaceReclaimer {
   #engineBytes = 0
   /** The part of the overlap that applies to every range. */
   #overlapBytes = 0
-  /** The most that a compaction writes for each byte on disk. */
-  #expansion = 1
+  /** The most that a compaction writes for this many bytes on disk. */
+  #expanded = (bytes: number): number => bytes
   #context: SpaceContext | undefined
   /** The size of the live tables when obsolete ones were last deleted, or undefined after a compaction. */
   #settledBytes: number | undefined = 0
@@ -228,7 +228,7 @@ export class SpaceReclaimer {
     const overlap = (await measureOverlap?.()) ?? (() => 0)
     this.#engineBytes = await kv.approximateBytes(WHOLE_ENGINE)
     this.#overlapBytes = overlap(WHOLE_ENGINE)
-    this.#expansion = expandsTables ? survey.compressionRatio : 1
+    if (expandsTables) this.#expanded = survey.uncompressed
     return { ...survey, context, overlap }
   }
 
@@ -251,7 +251,7 @@ export class SpaceReclaimer {
     const { kv, clock, flushed, level } = this.#options
     await flushed()
     const reopenings = level?.reopenings
-    const bytes = this.#expansion * (await kv.approximateBytes(job))
+    const bytes = this.#expanded(await kv.approximateBytes(job))
     // Garbage that a snapshot retains is rewritten too, so the live records are then no bound.
     const isPinned = this.#snapshots.size > 0
     const sliceBytesMin = isPinned ? bytes : Math.min(bytes, SLICE_SHARE * this.#overlapBytes)
@@ -283,11 +283,12 @@ export class SpaceReclaimer {
     isPinned: boolean,
   ): Promise<{ readonly missing: number; readonly output: number }> {
     const { kv, clock, level } = this.#options
-    const overlapBytes = this.#expansion * round.overlap(range)
-    const storedBytes = this.#expansion * this.#engineBytes
+    const overlapBytes = this.#expanded(round.overlap(range))
+    const storedBytes = this.#expanded(this.#engineBytes)
+    const memtableBytes = (await level?.memtableBytes()) ?? 0
     const room = (): { missing: number; output: number } => {
       const engineBytes = Math.min(storedBytes, (isPinned ? undefined : round.liveBytes) ?? storedBytes)
-      const output = outputBytes({ rangeBytes, overlapBytes, engineBytes })
+      const output = outputBytes({ rangeBytes, overlapBytes, engineBytes, memtableBytes })
       return { output, missing: missingBytes(round.context.disk(), output, level?.undoLog.hasSnapshots === true) }
     }
     if (room().missing > 0 && clock.nowMs() < this.#staleUntilMs) {
@@ -313,11 +314,15 @@ export class SpaceReclaimer {
 
   /** Makes the engine write its memtable, unless the disk has no room for the compaction that this can start. */
   async settle(context = this.#context): Promise<void> {
-    const { kv } = this.#options
-    const engineBytes = this.#expansion * (await kv.approximateBytes(WHOLE_ENGINE))
-    const overlapBytes = this.#expansion * LEVEL_0_SHARE * this.#overlapBytes
+    const { kv, level } = this.#options
+    const neededBytes = outputBytes({
+      rangeBytes: 0,
+      overlapBytes: this.#expanded(LEVEL_0_SHARE * this.#overlapBytes),
+      engineBytes: this.#expanded(await kv.approximateBytes(WHOLE_ENGINE)),
+      memtableBytes: (await level?.memtableBytes()) ?? 0,
+    })
     const disk = context?.disk()
-    if (disk !== undefined && disk.availableBytes < outputBytes({ rangeBytes: 0, overlapBytes, engineBytes })) return
+    if (disk !== undefined && disk.availableBytes < neededBytes) return
     await kv.settle()
     this.#settledBytes = await kv.approximateBytes(WHOLE_ENGINE)
   }

@@ -21,12 +21,17 @@ interface Part extends EngineRange {
   readonly isGap: boolean
 }
 
+interface Compressed {
+  readonly bytes: number
+  readonly ratio: number
+}
+
 export interface Survey {
   readonly extents: readonly Extent[]
   /** Why gaps between the replicas were left out. Compacting a corrupt table stops the store. */
   readonly hazard: string | undefined
-  /** The highest ratio of uncompressed live bytes to bytes on disk among the extents, and at least 1. */
-  readonly compressionRatio: number
+  /** The uncompressed size of this many bytes on disk, if they belong to the extents that compress best. */
+  readonly uncompressed: (bytes: number) => number
 }
 
 export class Surveyor {
@@ -71,7 +76,7 @@ export class Surveyor {
     const isCorrupt = [...gaps.values()].includes(undefined)
     let hazard = isCorrupt ? CORRUPT : undefined
     const extents: Extent[] = []
-    let compressionRatio = 1
+    const compressed: Compressed[] = []
     for (const part of parts) {
       const liveBytes = gaps.get(part)
       const isClean = part.deletedBytes === 0 && !(part.isGap && part.isUncounted)
@@ -82,9 +87,12 @@ export class Surveyor {
       }
       const extent = await measureExtent(this.#kv, part, liveBytes)
       extents.push(extent)
-      compressionRatio = Math.max(compressionRatio, (part.liveBytes ?? 0) / Math.max(GARBAGE_BYTES_MIN, extent.bytes))
+      const bytes = Math.max(GARBAGE_BYTES_MIN, extent.bytes)
+      const ratio = Math.min(COMPRESSION_RATIO_MAX, (part.liveBytes ?? 0) / bytes)
+      if (ratio > 1) compressed.push({ bytes, ratio })
     }
-    return { extents, hazard, compressionRatio: Math.min(COMPRESSION_RATIO_MAX, compressionRatio) }
+    compressed.sort((one, other) => other.ratio - one.ratio)
+    return { extents, hazard, uncompressed: (bytes) => uncompressedBytes(compressed, bytes) }
   }
 
   async #readGap(gap: EngineRange): Promise<number | undefined> {
@@ -97,6 +105,17 @@ export class Surveyor {
     this.#gaps.set(name, liveBytes)
     return liveBytes
   }
+}
+
+/** Takes `bytes` from the extents in their order. */
+function uncompressedBytes(extents: readonly Compressed[], bytes: number): number {
+  let [rest, result] = [bytes, 0]
+  for (const extent of extents) {
+    const taken = Math.min(rest, extent.bytes)
+    result += taken * extent.ratio
+    rest -= taken
+  }
+  return result + rest
 }
 
 /** Divides the engine's data into the given ranges of user keys, the gaps between them, and the shared sections. */

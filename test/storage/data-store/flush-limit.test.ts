@@ -19,8 +19,10 @@ test('the overlay is full at 1% of the disk, between 4 MiB and its configured li
   assert.deepEqual(limits, [4, 8, 12])
 })
 
-test('the memtable grows only if both the disk and the memory budget allow it', () => {
-  const sizeOf = (diskMiB: number, memoryMiB: number) => memtableBytesFor(diskMiB * MiB, memoryMiB * MiB) / MiB
+test('the memtable grows only if the disk, its reserve and the memory budget allow it', () => {
+  const sizeOf = (diskMiB: number, memoryMiB: number, reserveMiB = 1_024) =>
+    memtableBytesFor(diskMiB * MiB, reserveMiB * MiB, memoryMiB * MiB) / MiB
   assert.deepEqual([sizeOf(400, 2_048), sizeOf(3_200, 2_048), sizeOf(12_800, 2_048)], [2, 16, 32])
   assert.deepEqual([sizeOf(1e6, 32), sizeOf(1e6, 1_024), sizeOf(1e6, 65_536)], [16, 32, 64])
+  assert.deepEqual([sizeOf(1e6, 2_048, 200), sizeOf(1e6, 2_048, 512)], [16, 32])
 })

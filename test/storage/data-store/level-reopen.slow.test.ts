@@ -417,15 +417,17 @@ test('a requested compaction is repeated after a corrupt block has ended it', as
   assert(!blocksOf(running.directory).some(({ content }) => content.includes(`older ${keyOf(3, 0)}`)))
 })
 
-test('the memtable is not written for a size estimate if the disk has no room', async (t) => {
+test('the memtable is written only if the disk has room for it', async (t) => {
   const running = await new Running().open('snappy')
   t.after(() => running.store.close())
-  await running.fill(1)
-  for (const availableBytes of [MiB, 100 * MiB]) {
-    running.store.reclaim(contextWith(availableBytes))
-    await running.store.settle()
-    assert.equal((await running.store.diskBytes(ALL)) > 0, availableBytes > MiB)
-  }
+  await running.fill(1, (key) => key.padEnd(4_000))
+  running.store.reclaim(contextWith(6 * MiB))
+  await running.store.settle()
+  assert.match((await running.store.compact(contextWith(6 * MiB))) ?? '', /needs another/)
+  assert.equal(await running.store.diskBytes(ALL), 0)
+  running.store.reclaim(contextWith(100 * MiB))
+  await running.store.settle()
+  assert((await running.store.diskBytes(ALL)) > 0)
 })
 
 test('a write that fails with an I/O error is never repeated', async (t) => {

@@ -36,7 +36,7 @@ import { UNDO_FILE_LAYOUT } from './undo/undo-file.ts'
 import { UndoLog } from './undo/undo-log.ts'
 import { undoSnapshot } from './undo/undo-snapshot.ts'
 import { LinkServer, RemoteCoordinator, type WorkerLink } from './worker-link.ts'
-import { logNumbers } from './write-ahead-log.ts'
+import { logBytes, logNumbers } from './write-ahead-log.ts'
 import { WriteThrottle } from './write-throttle.ts'
 
 /**
@@ -311,6 +311,11 @@ export class LevelKvStore implements KvStore {
     } catch (error) {
       throw engineError(error, 'estimate a size')
     }
+  }
+
+  /** The most that `settle` writes, before any compaction that it starts. */
+  memtableBytes(): Promise<number> {
+    return logBytes(this.#level.location).catch((error: unknown) => Promise.reject(engineError(error, 'list the logs')))
   }
 
   compact(range: EngineRange): Promise<void> {

@@ -27,6 +27,14 @@ export async function logNumbers(directory: string): Promise<number[]> {
   return names.map((name) => Number.parseInt(name, 10)).sort((a, b) => a - b)
 }
 
+/** The total size of the logs, which bounds that of the tables that their memtables become. */
+export async function logBytes(directory: string): Promise<number> {
+  // The engine deletes a log when it has written the table.
+  const statOf = (number: number) => fs.stat(fileOf(directory, number)).catch(() => ({ size: 0 }))
+  const stats = await Promise.all((await logNumbers(directory)).map(statOf))
+  return stats.reduce((sum, { size }) => sum + size, 0)
+}
+
 /** Rejects with DAMAGED unless the logs of a database that was closed in good order consist of valid records. */
 export async function verifyLogs(directory: string): Promise<void> {
   for (const number of await logNumbers(directory)) {
