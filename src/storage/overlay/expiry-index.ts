@@ -18,6 +18,8 @@ const READ_BOUNDS: ReadBounds = { bytesMax: 4 * 1024 * 1024, sliceKeys: 16 }
 export interface Pruned {
   readonly checked: number
   readonly deleted: number
+  /** The stale entries that a concurrent write has protected. */
+  readonly skipped: number
   /** The size of the records whose entries are live. */
   readonly liveBytes: number
 }
@@ -64,19 +66,20 @@ export class ExpiryIndex {
       const keys = entries.map((entry) => engineKey(readExpiryRowKey(entry).key))
       const records = await getInSlices(this.#kv.briefSnapshot(), keys, READ_BOUNDS)
       const checked = entries.slice(0, records.length)
-      const stale = checked.filter((entry, i) => candidates.has(entry) && isStale(entry, records[i]))
-      if (stale.length > 0) {
+      const stale = checked.filter((entry, i) => isStale(entry, records[i]))
+      const deleted = stale.filter((entry) => candidates.has(entry))
+      if (deleted.length > 0) {
         const batch = this.#kv.batch()
-        for (const entry of stale) batch.delete(engineKey(entry))
+        for (const entry of deleted) batch.delete(engineKey(entry))
         this.#deleting = this.#write(batch)
         await this.#deleting
-        for (const entry of stale) this.#ledger.recordTombstone(engineKey(entry))
+        for (const entry of deleted) this.#ledger.recordTombstone(engineKey(entry))
       }
       const liveBytes = checked.reduce(
         (sum, entry, i) => sum + (isStale(entry, records[i]) ? 0 : (records[i]?.length ?? 0)),
         0,
       )
-      return { checked: checked.length, deleted: stale.length, liveBytes }
+      return { checked: checked.length, deleted: deleted.length, skipped: stale.length - deleted.length, liveBytes }
     } finally {
       this.#candidates = undefined
       this.#deleting = undefined

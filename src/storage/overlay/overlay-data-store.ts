@@ -108,11 +108,12 @@ export class OverlayDataStore implements DataStore {
     this.#overlay = new Overlay((row) => this.#lacks(row), parts.runKeysMin)
     this.#metadataFilter = new MetadataFilter(parts.kv, METADATA_RANGE)
     this.#expiryIndex = new ExpiryIndex(parts.kv, parts.ledger, (error) => this.#fail(error, 'update the expiry index'))
-    this.#pruner = new ExpiryPruner({ ...parts, index: this.#expiryIndex })
+    const flushed = (): Promise<void> | undefined => this.#flushing
+    this.#pruner = new ExpiryPruner({ ...parts, index: this.#expiryIndex, flushed })
     this.#reclaimer = new SpaceReclaimer({
       ...parts,
       pruner: this.#pruner,
-      flushed: () => this.#flushing,
+      flushed,
       onWriteFailed: (error) => this.#fail(error, 'compact a range'),
       track: (work) => this.#track(work),
     })

@@ -26,6 +26,8 @@ export interface ExpiryPrunerOptions {
   readonly clock: Clock
   readonly ledger: RangeLedger
   readonly index: Pick<ExpiryIndex, 'prune'>
+  /** Resolves when the flush that is running, if any, has reached the engine. */
+  readonly flushed: () => Promise<void> | undefined
 }
 
 export class ExpiryPruner {
@@ -91,11 +93,13 @@ export class ExpiryPruner {
   }
 
   async #runPass(): Promise<void> {
-    const { kv } = this.#options
+    const { kv, flushed } = this.#options
     this.#before = { added: this.#total.writtenKeys, removed: this.#total.tombstones }
+    // The totals already include the entries of a running flush.
+    await flushed()
     this.#liveBytes = 0
     this.#seen = 0
-    let deleted = 0
+    let stale = 0
     for (let { start } = EXPIRY_INDEX; !this.#stopped; ) {
       const iterator = kv.iterate(engineRange({ start, end: EXPIRY_INDEX.end }), PAGE)
       const page = (await iterator.next(PAGE_ENTRIES).finally(() => iterator.close())).map(([key]) => dataKeyOf(key))
@@ -104,28 +108,30 @@ export class ExpiryPruner {
       this.#seen += page.length
       const probed = await this.#prune(probes)
       const rest = probes.length > 0 && probed === 0 ? [] : page.filter((entry) => !probes.includes(entry))
-      deleted += probed + (await this.#prune(rest))
+      stale += probed + (await this.#prune(rest))
       start = `${page.at(-1)}\0`
     }
-    this.#kept = Math.max(this.#seen - deleted, this.#liveBytes / BYTES_PER_READ)
+    this.#kept = Math.max(this.#seen - stale, this.#liveBytes / BYTES_PER_READ)
   }
 
-  /** Returns the number of entries deleted. */
+  /** Returns the number of stale entries. */
   async #prune(entries: readonly DataKey[]): Promise<number> {
-    let deleted = 0
+    let stale = 0
     for (let next = 0; next < entries.length && !this.#stopped; ) {
       const result = await this.#options.index.prune(entries.slice(next)).catch((error: unknown) => {
         if (!(error instanceof DataStoreError) || error.code !== 'DAMAGED') throw error
         // The scrubber reports a corrupt record. It must not block the rest of the pass.
-        return { checked: entries.length, deleted: 0, liveBytes: 0 }
+        return { checked: entries.length, deleted: 0, skipped: 0, liveBytes: 0 }
       })
       next += result.checked
-      deleted += result.deleted
+      stale += result.deleted + result.skipped
       this.#liveBytes += result.liveBytes
       this.#before.removed += result.deleted
+      // They count as new, and so towards the next pass.
+      this.#before.added -= result.skipped
       await this.#pauseAfter(result.checked + result.liveBytes / BYTES_PER_READ)
     }
-    return deleted
+    return stale
   }
 
   async #pauseAfter(reads: number): Promise<void> {

@@ -6,8 +6,8 @@ export const EXPIRY_INDEX_MUTANTS: readonly Mutant[] = [
     id: 'prune the entry of a live record',
     area: 'data store',
     file: 'src/storage/overlay/expiry-index.ts',
-    before: 'candidates.has(entry) && isStale(entry, records[i])',
-    after: 'candidates.has(entry)',
+    before: 'checked.filter((entry, i) => isStale(entry, records[i]))',
+    after: 'checked',
     breaks: 'an expiry index entry is never missing',
   },
   {
