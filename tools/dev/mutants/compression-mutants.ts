@@ -63,14 +63,6 @@ export const COMPRESSION_MUTANTS: readonly Mutant[] = [
   {
     id: 'reopen with a corrupt write-ahead log',
     area: 'reopening',
-    file: `${LEVEL}/reopener.ts`,
-    before: 'await verifyLogs(directory)',
-    after: '',
-    breaks: 'no batch is lost silently',
-  },
-  {
-    id: 'reopen with a truncated write-ahead log',
-    area: 'reopening',
     file: `${LEVEL}/level-handle.ts`,
     before: 'await verify?.()',
     after: '',

@@ -210,19 +210,14 @@ export class LevelKvStore implements KvStore {
    */
   async reopen(markers: EngineRange, steps: (open: () => Promise<void>) => Promise<void>): Promise<void> {
     const workers = [...this.#local.workerHandles]
-    const readMarkers = (): Promise<string[] | undefined> =>
-      this.#level
-        .keys({ gte: markers.start, lt: markers.end })
-        .all()
-        // The read can reach a corrupt block beside the range.
-        .catch(() => undefined)
-    const before = await readMarkers()
-    const verify = async (): Promise<void> => {
-      const after = await readMarkers()
-      if (before !== undefined && after !== undefined && !isDeepStrictEqual(before, after))
-        throw new DataStoreError('DAMAGED', "the engine's log has lost writes")
-    }
+    const readMarkers = (): Promise<string[]> => this.#level.keys({ gte: markers.start, lt: markers.end }).all()
     try {
+      const before = await readMarkers()
+      // LevelDB silently skips a corrupt or missing part of its log.
+      const verify = async (): Promise<void> => {
+        if (!isDeepStrictEqual(before, await readMarkers()))
+          throw new DataStoreError('DAMAGED', "the engine's log has lost writes")
+      }
       await Promise.all(workers.map((worker) => worker.suspend()))
       await this.#handle.suspend()
       await steps(() => this.#handle.resume(TABLE_OPTIONS[this.compression], verify))

@@ -12,7 +12,6 @@ import { SEQUENCE_RANGE } from '../../layout.ts'
 import type { LevelKvStore } from './level-kv-store.ts'
 import type { TableScrubber } from './table-scrubber.ts'
 import { markChecked } from './version-repair.ts'
-import { verifyLogs } from './write-ahead-log.ts'
 
 export interface ReopenerOptions {
   /** The engine's own directory. */
@@ -55,8 +54,6 @@ export class Reopener {
     return engine.reopen(SEQUENCE_RANGE, async (open) => {
       const loss = await ownership?.check()
       if (loss !== undefined) throw new DataStoreError('IO_ERROR', loss.message, { cause: loss })
-      // LevelDB skips a corrupt part of its log, and would then delete the evidence.
-      await verifyLogs(directory)
       await whileClosed()
       this.#excisions = scrubber.excisions
       await scrubber.followReopening(async () => {

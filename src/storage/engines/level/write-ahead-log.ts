@@ -10,7 +10,6 @@
  */
 import { promises as fs } from 'node:fs'
 import path from 'node:path'
-import { DataStoreError } from '../../data-store.ts'
 import { syncDirectoryAsync } from '../../files/index.ts'
 import { DELETION, encodeVarint } from './block.ts'
 import { encodeRecord, paddingAfter, readRecords } from './record-file.ts'
@@ -19,7 +18,6 @@ import type { KeyVersion } from './version-scan.ts'
 const PUT = 1
 const SEQUENCE_BYTES = 8
 const DRAFT_FILE = 'log.draft'
-const STEP_BYTES = 1024 * 1024
 
 /** In ascending order. */
 export async function logNumbers(directory: string): Promise<number[]> {
@@ -33,27 +31,6 @@ export async function logBytes(directory: string): Promise<number> {
   const statOf = (number: number) => fs.stat(fileOf(directory, number)).catch(() => ({ size: 0 }))
   const stats = await Promise.all((await logNumbers(directory)).map(statOf))
   return stats.reduce((sum, { size }) => sum + size, 0)
-}
-
-/** Rejects with DAMAGED unless the logs of a database that was closed in good order consist of valid records. */
-export async function verifyLogs(directory: string): Promise<void> {
-  for (const number of await logNumbers(directory)) {
-    const file = await fs.open(fileOf(directory, number), 'r')
-    try {
-      for (let [start, stepBytes, isLast] = [0, STEP_BYTES, false]; !isLast; ) {
-        const { buffer, bytesRead } = await file.read(Buffer.allocUnsafeSlow(stepBytes), 0, stepBytes, start)
-        isLast = bytesRead < stepBytes
-        const { end, damage } = readRecords(buffer.subarray(0, bytesRead), start, isLast)
-        if (damage !== undefined || (isLast && end < start + bytesRead))
-          throw new DataStoreError('DAMAGED', `in the engine's log ${number}, ${damage ?? 'a record is incomplete'}`)
-        // The next record is larger than the read size.
-        if (end === start) stepBytes *= 2
-        start = end
-      }
-    } finally {
-      await file.close()
-    }
-  }
 }
 
 /**
