@@ -380,10 +380,13 @@ test('a flipped bit that a compaction meets first never yields a wrong value out
 
 test("a corrupt block with the data store's own records stops the store", async (t) => {
   const running = await filled(t)
-  makeUndecodable(blockWith(running.directory, valueFor(keyOf(1, 0))))
+  const block = blockWith(running.directory, valueFor(keyOf(1, 0)))
+  makeUndecodable(block)
+  const table = fs.readFileSync(block.file)
   await running.compact()
   await assert.rejects(running.write(), isDamaged)
   assert.equal(running.failures.length, 1)
+  assert.ok(table.equals(fs.readFileSync(block.file)), 'the block is not excised')
 })
 
 test('the engine is not reopened with a corrupt write-ahead log, whose batches it would skip', async (t) => {
