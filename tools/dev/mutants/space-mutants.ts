@@ -193,8 +193,8 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
     breaks: 'the space of deleted keys returns',
   },
   {
-    id: 'count no garbage for an expired key',
-    area: 'space',
+    id: 'count only the header of an expired record as garbage',
+    area: 'store',
     file: 'src/store/turn/applied-view.ts',
     before: 'this.truncated?.get(key) ?? ',
     after: '',
