@@ -27,7 +27,8 @@ test('the running time of short runs counts towards a TTL', async (t) => {
 })
 
 test('the space of a range deleted under a snapshot returns when the snapshot closes', async (t) => {
-  const { base, dir } = await startStore(t)
+  // A larger budget would keep so much in the memtable that the garbage in the tables is tolerated.
+  const { base, dir } = await startStore(t, { 'store.memoryBytes': '512MiB' })
   await using db = await connect(base)
   const sizeOf = (name: string): number => fs.statSync(path.join(dir, name), { throwIfNoEntry: false })?.size ?? 0
   const filesIn = (folder: string): string[] =>
@@ -37,7 +38,7 @@ test('the space of a range deleted under a snapshot returns when the snapshot cl
   for (let index = 0; index < 320; index++) await db.put(`big/${index}`, randomBytes(256 * 1024))
   const snapshot = await db.snapshot()
   assert.equal((await fetch(`${base}/kv?prefix=big/`, { method: 'DELETE' })).status, 200)
-  // Long enough for the size scan to find the garbage.
+  // Long enough for a compaction of the garbage.
   await delay(25_000)
   assert.equal((await snapshot.get('big/7'))?.length, 256 * 1024)
   assert.ok(mebibytes() > 70)

@@ -34,7 +34,7 @@ test('split keys of release 0.5.0', { skip: reasonToSkip(RELEASES['0.5.0']) }, a
     await t.test(`${fixture}: a key that is split during a downgrade is repaired by the next upgrade`, async () => {
       const directory = temporaryDirectory()
       // The second start finds an existing engine, and checks it.
-      for (let start = 0; start < 2; start++) await (await openStore(directory)).close()
+      for (let start = 0; start < 2; start++) await (await openStore(directory, { compression: 'none' })).close()
       await writeSplitKey(earlier.openStore, directory, fixture)
       assert.deepEqual(await readContents(earlier.openStore, directory), stale)
       await assertRepairs(openStore, directory, fixture)
