@@ -7,7 +7,7 @@ import type { Compression } from '../storage/index.ts'
 import type { SettingsCache } from '../store/index.ts'
 import type { Resources } from './node-resources.ts'
 
-const NEW_CLUSTER_COMPRESSION: Compression = 'snappy'
+export const NEW_CLUSTER_COMPRESSION: Compression = 'snappy'
 const RETRY_MS = 10_000
 
 /** The cluster settings that a store with this `storage.compression` proposes for a new cluster. */

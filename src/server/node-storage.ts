@@ -53,6 +53,8 @@ export interface StorageOptions {
   readonly engine: 'classic-level' | 'rocksdb' | 'memory' | undefined
   /** If undefined, the default of the directory or its cluster. See `TableCompression`. */
   readonly compression?: Compression | undefined
+  /** Replaces an undefined `compression` in a new directory, for a store that can only found a cluster. */
+  readonly initialCompression?: Compression | undefined
   /** Where to keep the Raft log instead of the data directory. */
   readonly logDir?: string | undefined
   /** The defaults of both sizes depend on the disk. */
@@ -121,12 +123,14 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
     )
   const directory = await acquireDataDirectory(dir, { storeId: id, clusterId }, uniqueName)
   const hasData = Object.values(ENGINE_DIRECTORIES).some((name) => existsSync(path.join(dir, name)))
+  const isNew = !hasData && !existsSync(path.join(dir, LOG_DIRECTORY))
+  const setting = options.compression ?? (isNew && engine === 'classic-level' ? options.initialCompression : undefined)
   const logLock = await acquireLogDirectory(directory, options.logDir, hasData).catch(async (error: unknown) => {
     await directory.release()
     throw error
   })
   const unlock = (): Promise<void> => runAll([() => logLock?.release(), () => directory.release()])
-  const compression = await TableCompression.open(directory, options.compression).catch(async (error: unknown) => {
+  const compression = await TableCompression.open(directory, setting).catch(async (error: unknown) => {
     await unlock()
     throw error
   })

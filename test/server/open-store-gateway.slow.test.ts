@@ -1,7 +1,7 @@
 /** `openStore` with the option `gateway`: the CLI, access rules, and cleanup. */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
-import { existsSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
+import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
@@ -117,8 +117,7 @@ test('after a fatal error, the port closes and calls report the cause', async ()
   const dir = path.join(root, 'removed')
   const db = await openStore(dir, LOOPBACK)
   await db.put('k', 'v')
-  // A recursive delete would race with the files that the store creates.
-  renameSync(dir, `${dir}-moved`)
+  rmSync(dir, { recursive: true })
   await assert.rejects(db.put('lost', 'v'))
   const hasCause = (error: FlotillaError): boolean => error.code === 'CLOSED' && error.cause instanceof Error
   await assert.rejects(db.close(), hasCause)

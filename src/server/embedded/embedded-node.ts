@@ -4,6 +4,7 @@ import { toMachineTable } from '../../executor/index.ts'
 import { PLACEMENT_DEFAULTS } from '../../placement/index.ts'
 import { RAFT_SETTINGS_DEFAULT } from '../../store/index.ts'
 import { type MemoryHub, openMemoryTransport } from '../../transport/index.ts'
+import { NEW_CLUSTER_COMPRESSION } from '../cluster-compression.ts'
 import { type EmbeddedTracer, openEmbeddedTracer } from '../diagnostics/embedded-tracing.ts'
 import { withSpans } from '../diagnostics/event-spans.ts'
 import { type Node, openNode } from '../node.ts'
@@ -40,6 +41,8 @@ export function inProcessSettings(
     dir,
     engine,
     compression,
+    // A sole store need not wait for its cluster's default, and then reopen its engine.
+    initialCompression: bootstrap.stores.length === 1 ? NEW_CLUSTER_COMPRESSION : undefined,
     sharesMemory: true,
     ...DEFAULTS.storage,
     bootstrap,
