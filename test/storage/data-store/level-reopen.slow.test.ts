@@ -8,6 +8,7 @@ import { ClassicLevel } from 'classic-level'
 import { SeededRandom } from '../../../src/base/index.ts'
 import { TableCompression } from '../../../src/storage/directory/table-compression.ts'
 import { LevelKvStore } from '../../../src/storage/engines/level/index.ts'
+import { Manifest } from '../../../src/storage/engines/level/manifest.ts'
 import { readAll } from '../../../src/storage/engines/read-all.ts'
 import {
   type Compression,
@@ -410,6 +411,18 @@ test('the engine is not reopened with a write-ahead log that has lost its last b
   fs.truncateSync(log, size)
   await assert.rejects(running.enableCompression(), isDamaged)
   await assert.rejects(running.store.scan({ ...PAGE, ...rangeOf(2) }), withCode('IO_ERROR'))
+})
+
+test('a directory that disappears while the engine is reopened is not reported as corrupt', async (t) => {
+  const running = await new Running().open(undefined)
+  t.after(() => running.store.close())
+  const level = path.join(running.directory, 'level')
+  const { follow } = Manifest.prototype
+  t.mock.method(Manifest.prototype, 'follow', function (this: Manifest) {
+    fs.renameSync(level, `${level}.removed`)
+    return follow.call(this)
+  })
+  await assert.rejects(running.enableCompression(), withCode('IO_ERROR'))
 })
 
 test('a requested compaction is repeated after a corrupt block has ended it', async (t) => {

@@ -5,6 +5,7 @@
  * - A compaction that cannot decode a block fails, and LevelDB then rejects every write until it is opened again. The
  *   block is excised first, or the next compaction would fail too.
  */
+import { existsSync } from 'node:fs'
 import { DataStoreError } from '../../data-store.ts'
 import { type Ownership, syncDirectoryAsync } from '../../files/index.ts'
 import type { EngineRange } from '../../kv-store.ts'
@@ -49,19 +50,25 @@ export class Reopener {
     return true
   }
 
-  #reopen(whileClosed: () => Promise<void>): Promise<void> {
+  async #reopen(whileClosed: () => Promise<void>): Promise<void> {
     const { directory, engine, scrubber, ownership } = this.#options
-    return engine.reopen(SEQUENCE_RANGE, async (open) => {
-      const loss = await ownership?.check()
-      if (loss !== undefined) throw new DataStoreError('IO_ERROR', loss.message, { cause: loss })
-      await whileClosed()
-      this.#excisions = scrubber.excisions
-      await scrubber.followReopening(async () => {
-        await open()
-        // LevelDB does not sync the new CURRENT.
-        await syncDirectoryAsync(directory)
+    try {
+      await engine.reopen(SEQUENCE_RANGE, async (open) => {
+        const loss = await ownership?.check()
+        if (loss !== undefined) throw new DataStoreError('IO_ERROR', loss.message, { cause: loss })
+        await whileClosed()
+        this.#excisions = scrubber.excisions
+        await scrubber.followReopening(async () => {
+          await open()
+          // LevelDB does not sync the new CURRENT.
+          await syncDirectoryAsync(directory)
+        })
+        await markChecked(directory)
       })
-      await markChecked(directory)
-    })
+    } catch (error) {
+      if (existsSync(directory)) throw error
+      // Its missing files would otherwise be reported as corruption.
+      throw new DataStoreError('IO_ERROR', `${directory} has disappeared`, { cause: error })
+    }
   }
 }
