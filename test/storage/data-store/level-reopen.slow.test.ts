@@ -381,7 +381,13 @@ test('a flipped bit that a compaction meets first never yields a wrong value out
 
 test("a corrupt block with the data store's own records stops the store", async (t) => {
   const running = await filled(t)
-  const block = blockWith(running.directory, valueFor(keyOf(1, 0)))
+  // It fills a block, so the batch sequence markers stay readable.
+  const state = 'a large state'.padEnd(20_000)
+  running.store.put(1, keyOf(1, 0), bytes('newer'))
+  running.store.setState(1, bytes(state))
+  await running.store.flush()
+  await running.store.settle()
+  const block = blockWith(running.directory, state)
   makeUndecodable(block)
   const table = fs.readFileSync(block.file)
   await running.compact()
