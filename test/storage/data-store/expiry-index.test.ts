@@ -130,6 +130,25 @@ for (const writer of ['a flush', 'an installation']) {
   })
 }
 
+test('pruning keeps a stale entry that a flush makes valid again at any step of the pass', async () => {
+  for (let steps = 0, isDeleting = false; !isDeleting; steps++) {
+    let writes = 0
+    const schedule = (commit: () => void): void => {
+      writes++
+      setImmediate(commit)
+    }
+    const store = await open(new MemoryDisk({ schedule }))
+    await write(store, ['a'], expiring(5))
+    await write(store, ['a'], bytes('no TTL'))
+    const writesBefore = writes
+    const pruning = store.pruneExpiryIndex()
+    for (let i = 0; i < steps; i++) await Promise.resolve()
+    isDeleting = writes > writesBefore
+    await Promise.all([write(store, ['a'], expiring(5)), pruning])
+    assert.deepEqual(await describeIndex(store), ['a@5'], `after ${steps} steps`)
+  }
+})
+
 test('a write waits for a running deletion, because an engine may reorder concurrent batches', async () => {
   const commits: (() => void)[] = []
   const disk = new MemoryDisk({ schedule: (commit) => commits.push(commit) })
