@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { PLACEMENT_SHARD } from '../../shard-map/index.ts'
+import type { EventSink } from '../../src/base/index.ts'
 import { encodeRaftMessage } from '../../src/protocol/index.ts'
 import type { MemoryDisk } from '../../src/storage/index.ts'
 import { engineKey } from '../../src/storage/layout.ts'
@@ -41,7 +42,9 @@ async function healed(cluster: TestCluster, id: string, shard: number, before: n
 describe('data corruption on one store', () => {
   for (const who of ['the leader', 'a follower'] as const) {
     test(`a corrupt value on ${who} is never served and is restored from peers`, async () => {
-      await TestCluster.with(REPAIRING, async (cluster) => {
+      const types: string[] = []
+      const events: EventSink = { wants: () => true, emit: ({ type }) => void types.push(type) }
+      await TestCluster.with({ ...REPAIRING, events }, async (cluster) => {
         const shard = cluster.store('s1').map.map.shards[0]?.id ?? 0
         for (const key of ['apple', 'pear']) await cluster.client.put(key, `value of ${key}`)
         const leader = await cluster.leaderStore(shard)
@@ -72,6 +75,7 @@ describe('data corruption on one store', () => {
         for (const key of ['apple', 'pear'])
           assert.equal(Buffer.from((await cluster.client.get(key)) ?? []).toString(), `value of ${key}`)
         await healed(cluster, victim, shard, before)
+        assert.equal(types.filter((type) => type === 'operator_started').length, 2, 'one removal and one addition')
       })
     })
   }

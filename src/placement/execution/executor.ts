@@ -62,6 +62,8 @@ const DESCRIBE_TIMEOUT_MS = 300
 const RETRY_MS = 200
 /** Limits the wait of a split, because a manual operator may have reserved a new shard first. */
 const INHERITANCE_MS_MAX = 10_000
+/** Limits the wait for the deletion of a corrupt replica, because a store never deletes one whose id it does not know. */
+const CLEANUP_MS_MAX = 15_000
 
 export class OperatorExecutor {
   readonly #context: ExecutorContext
@@ -152,8 +154,15 @@ export class OperatorExecutor {
     const lost = operator.unwinding === undefined ? this.#lostStore(step) : undefined
     if (lost !== undefined) this.#fail(operator, run, lost)
     else if (step.what === 'add-learner' && isInheritance(operator)) this.#advance(operator, run, undefined)
+    else if (this.#awaitsCleanup(step) && nowMs - run.startedMs < CLEANUP_MS_MAX)
+      this.#retry(operator, run, 'the store is still deleting its corrupt replica')
     else if (isMergeStep(step)) this.#mergeStep(operator, run, step)
     else this.#shardStep(operator, run, step)
+  }
+
+  /** A store reports corruption per shard, so a new learner would be taken for its corrupt predecessor. */
+  #awaitsCleanup(step: OperatorStep): boolean {
+    return step.what === 'add-learner' && this.#context.isDamaged(step.store, step.shard)
   }
 
   /** Returns a failure reason if a store or replica on which the step depends is unavailable. */
