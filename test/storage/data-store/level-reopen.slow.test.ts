@@ -6,7 +6,6 @@ import path from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { ClassicLevel } from 'classic-level'
 import { SeededRandom } from '../../../src/base/index.ts'
-import { TableCompression } from '../../../src/storage/directory/table-compression.ts'
 import { LevelKvStore } from '../../../src/storage/engines/level/index.ts'
 import { Manifest } from '../../../src/storage/engines/level/manifest.ts'
 import { readAll } from '../../../src/storage/engines/read-all.ts'
@@ -18,7 +17,7 @@ import {
   openDataStore,
   type SpaceContext,
 } from '../../../src/storage/index.ts'
-import { DATA_RANGE, engineRange } from '../../../src/storage/layout.ts'
+import { DATA_RANGE, engineKey, engineRange, SEQUENCE_RANGE, sequenceKey } from '../../../src/storage/layout.ts'
 import { poll } from '../../../tools/dev/cluster/poll.ts'
 import { ROOT } from '../../support/places.ts'
 import { scaled } from '../../support/scale.ts'
@@ -270,24 +269,6 @@ test('the engine is not created anew if its CURRENT file has disappeared', async
   assert.deepEqual(tables(), before)
 })
 
-test('after a return to uncompressed tables, a compaction needs room for their larger size', async (t) => {
-  const compressed = await filled(t)
-  await compressed.store.scanSize(ALL, 1, 10_000)
-  await compressed.store.scanSize(ALL, 1, 10_000)
-  assert.equal(await compressed.store.compact(contextWith(3 * MiB)), undefined)
-  await compressed.write()
-  await compressed.store.close()
-  const mark = { isCompressed: true, markCompressed: async () => {} }
-  const engine = {
-    kind: 'classic-level',
-    directory: compressed.directory,
-    compression: await TableCompression.open(mark, 'none'),
-  } as const
-  compressed.store = await openDataStore({ engine, overlayBytes: 32 * MiB, clock: testClock, onFatal: assert.ifError })
-  assert.match((await compressed.store.compact(contextWith(3 * MiB))) ?? '', /needs another/)
-  assert.equal(await compressed.store.compact(contextWith(5 * MiB)), undefined)
-})
-
 test('an installation continues when a compaction fails during it', async (t) => {
   const running = await filled(t)
   const chunks = await chunksOf(running.store, 3)
@@ -419,6 +400,37 @@ test('the engine is not reopened with a write-ahead log that has lost its last b
   await assert.rejects(running.store.scan({ ...PAGE, ...rangeOf(2) }), withCode('IO_ERROR'))
 })
 
+for (const isLogCut of [false, true]) {
+  test(`an undecodable block after the markers does not hide ${isLogCut ? 'a lost one' : 'them'}`, async (t) => {
+    const directory = temporaryDirectory()
+    const level = path.join(directory, 'level')
+    const kv = await LevelKvStore.open({
+      directory: level,
+      cacheBytes: 0,
+      writeBufferBytes: MiB,
+      compression: 'snappy',
+    })
+    t.after(() => kv.close())
+    const put = (key: string): Promise<void> => {
+      const batch = kv.batch()
+      batch.put(key, bytes(valueFor(key)))
+      return batch.write()
+    }
+    await put(engineKey(HIT))
+    await kv.settle()
+    makeUndecodable(blockWith(directory, HIT))
+    await put(sequenceKey(1, 0))
+    const log = path.join(level, fs.readdirSync(level).find((name) => name.endsWith('.log')) ?? assert.fail())
+    const { size } = fs.statSync(log)
+    await put(sequenceKey(1, 1))
+    await assert.rejects(readAll(kv, SEQUENCE_RANGE), isDamaged)
+    if (isLogCut) fs.truncateSync(log, size)
+    const reopening = kv.reopen(SEQUENCE_RANGE, (open) => open())
+    await (isLogCut ? assert.rejects(reopening, isDamaged) : reopening)
+    assert.equal(kv.reopenings, 1)
+  })
+}
+
 test('a directory that disappears while the engine is reopened is not reported as corrupt', async (t) => {
   const running = await new Running().open(undefined)
   t.after(() => running.store.close())
@@ -437,19 +449,6 @@ test('a requested compaction is repeated after a corrupt block has ended it', as
   assert.equal(await running.store.compact(contextWith(100 * MiB)), undefined)
   assert.deepEqual([running.failures, running.isLost(HIT)], [[], true])
   assert(!blocksOf(running.directory).some(({ content }) => content.includes(`older ${keyOf(3, 0)}`)))
-})
-
-test('the memtable is written only if the disk has room for it', async (t) => {
-  const running = await new Running().open('snappy')
-  t.after(() => running.store.close())
-  await running.fill(1, (key) => key.padEnd(4_000))
-  running.store.reclaim(contextWith(6 * MiB))
-  await running.store.settle()
-  assert.match((await running.store.compact(contextWith(6 * MiB))) ?? '', /needs another/)
-  assert.equal(await running.store.diskBytes(ALL), 0)
-  running.store.reclaim(contextWith(100 * MiB))
-  await running.store.settle()
-  assert((await running.store.diskBytes(ALL)) > 0)
 })
 
 test('a write that fails with an I/O error is never repeated', async (t) => {

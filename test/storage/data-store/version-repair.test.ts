@@ -5,6 +5,7 @@ import path from 'node:path'
 import { test } from 'node:test'
 import { ClassicLevel } from 'classic-level'
 import { LevelKvStore, markChecked, repairVersions } from '../../../src/storage/engines/level/index.ts'
+import { Manifest } from '../../../src/storage/engines/level/manifest.ts'
 import { encodeRecord, readRecords } from '../../../src/storage/engines/level/record-file.ts'
 import { bytes, openStore, temporaryDirectory, text, withCode } from './support.ts'
 
@@ -162,6 +163,16 @@ test('a running store reports and repairs a key that is split all the same', { t
   })
   assert.deepEqual(report, [1, 'compaction'])
   assert.match(intruder.getSync('\x10k')?.trim() ?? '', /new$/)
+})
+
+test('split keys are reported once, and again after a reopening, which may have lost their repair', async () => {
+  const directory = temporaryDirectory()
+  await using(directory, (db) => split(db, NEW))
+  const manifest = await Manifest.find(directory)
+  await manifest.readOn()
+  assert.deepEqual([manifest.takeSplitKeys(), manifest.takeSplitKeys()], [[KEY], []])
+  await using(directory, () => manifest.follow())
+  assert.deepEqual([manifest.takeSplitKeys(), manifest.takeSplitKeys()], [[KEY], []])
 })
 
 test('log records survive at every distance from the end of a block', () => {

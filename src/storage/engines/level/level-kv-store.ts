@@ -29,7 +29,7 @@ import { topLevelBytes, transientTableBytes } from './compaction-space.ts'
 import { type Coordinator, LocalCoordinator } from './coordinator.ts'
 import { type BatchHooks, type BatchOwner, LevelBatch, openBatch } from './level-batch.ts'
 import { type Level, LevelHandle } from './level-handle.ts'
-import { LevelReads } from './level-reads.ts'
+import { LevelReads, readableKeys } from './level-reads.ts'
 import { loadClassicLevel } from './load-binding.ts'
 import type { ReadVerifier } from './read-verifier.ts'
 import { UNDO_FILE_LAYOUT } from './undo/undo-file.ts'
@@ -210,12 +210,11 @@ export class LevelKvStore implements KvStore {
    */
   async reopen(markers: EngineRange, steps: (open: () => Promise<void>) => Promise<void>): Promise<void> {
     const workers = [...this.#local.workerHandles]
-    const readMarkers = (): Promise<string[]> => this.#level.keys({ gte: markers.start, lt: markers.end }).all()
     try {
-      const before = await readMarkers()
+      const before = await readableKeys(this.#level, markers)
       // LevelDB silently skips a corrupt or missing part of its log.
       const verify = async (): Promise<void> => {
-        if (!isDeepStrictEqual(before, await readMarkers()))
+        if (!isDeepStrictEqual(before, await readableKeys(this.#level, markers)))
           throw new DataStoreError('DAMAGED', "the engine's log has lost writes")
       }
       await Promise.all(workers.map((worker) => worker.suspend()))

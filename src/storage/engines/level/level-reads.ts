@@ -139,6 +139,25 @@ export class LevelReads {
   }
 }
 
+/**
+ * Returns the keys that the range would have if its undecodable blocks were excised. Every writer must be excluded.
+ *
+ * A seek decodes a block in each level, even one outside the range. LevelDB skips it if that fails, and the binding then
+ * rejects the read that ends the iterator. Reading one key at a time loses none with that read.
+ */
+export async function readableKeys(level: Level, { start, end }: EngineRange): Promise<EngineKey[]> {
+  const iterator = level.keys({ gte: start, lt: end })
+  const keys: EngineKey[] = []
+  try {
+    for (let page = await iterator.nextv(1); page.length > 0; page = await iterator.nextv(1)) keys.push(...page)
+  } catch (error) {
+    if (!(isError(error) && 'code' in error && error.code === 'LEVEL_CORRUPTION')) throw error
+  } finally {
+    await iterator.close()
+  }
+  return keys
+}
+
 /** The reader's other calls report a failure to open. */
 function closerOf(opening: Promise<{ close(): Promise<void> }>): () => Promise<void> {
   const opened = opening.catch(() => undefined)

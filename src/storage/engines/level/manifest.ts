@@ -41,6 +41,7 @@ export class Manifest {
   readonly #tables = new Map<number, LiveTable>()
   #changed = new Set<number>()
   readonly #splitKeys: EngineKey[] = []
+  #takenSplitKeys = 0
   /** The offset read so far. */
   #end = 0
 
@@ -61,6 +62,8 @@ export class Manifest {
   async follow(): Promise<void> {
     this.#path = (await Manifest.find(path.dirname(this.#path))).#path
     this.#end = 0
+    // A repair has no batch sequence marker, so its loss from the write-ahead log would go unnoticed.
+    this.#takenSplitKeys = 0
   }
 
   /** Reads new edits and returns the live tables by number. Rejects with DAMAGED. */
@@ -98,9 +101,11 @@ export class Manifest {
     return changed
   }
 
-  /** Returns the keys that a compaction has split across two tables since the previous call. */
+  /** Returns the keys that a compaction has split across two tables since the previous call, or all after `follow`. */
   takeSplitKeys(): EngineKey[] {
-    return this.#splitKeys.splice(0)
+    const keys = this.#splitKeys.slice(this.#takenSplitKeys)
+    this.#takenSplitKeys += keys.length
+    return keys
   }
 
   /** Returns false for a malformed edit. */
