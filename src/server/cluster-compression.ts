@@ -9,6 +9,8 @@ import type { Resources } from './node-resources.ts'
 
 export const NEW_CLUSTER_COMPRESSION: Compression = 'snappy'
 const RETRY_MS = 10_000
+/** Reopening writes both memtables as tables, and a flush can take each above its size. A failure stops the store. */
+const REOPENING_MEMTABLES = 4
 
 /** The cluster settings that a store with this `storage.compression` proposes for a new cluster. */
 export function foundingSettings(compression: Compression = NEW_CLUSTER_COMPRESSION): [string, string][] {
@@ -20,12 +22,14 @@ export function followClusterCompression(
   { options, storage, closers, fail }: Resources,
   settings: SettingsCache,
 ): void {
-  const compression = storage.engine.kind === 'classic-level' ? storage.engine.compression : undefined
-  if (compression === undefined) return
+  if (storage.engine.kind !== 'classic-level' || storage.engine.compression === undefined) return
+  const { compression, writeBufferBytes = 0 } = storage.engine
   let enabling: Promise<void> | undefined
   const enable = async (): Promise<void> => {
-    if (closers.isClosing || (await compression.enableByDefault())) return
-    options.logger.log('warn', 'the directory could not be marked for compression, so its tables stay uncompressed')
+    const disk = await storage.space?.().catch(() => undefined)
+    const hasRoom = disk === undefined || disk.availableBytes >= REOPENING_MEMTABLES * writeBufferBytes
+    if (closers.isClosing || (await compression.enableByDefault(hasRoom))) return
+    options.logger.log('warn', 'compression cannot be enabled yet, because the disk is full or rejects writes')
     options.clock.after(RETRY_MS, () => {
       enabling = enable().catch(fail)
     })

@@ -41,10 +41,12 @@ export class TableCompression {
 
   /**
    * Adopts the default of a cluster that compresses, unless the store has its own setting. Resolves with false if the
-   * directory cannot be marked, which changes nothing, so the call may be repeated. A rejection is fatal.
+   * disk has no room to reopen the engine, or if the directory cannot be marked. That changes nothing, so the call may
+   * be repeated. A rejection is fatal.
    */
-  async enableByDefault(): Promise<boolean> {
+  async enableByDefault(hasRoom = true): Promise<boolean> {
     if (this.#configured !== undefined || this.#directory.isCompressed) return true
+    if (!hasRoom) return false
     const isMarked = await this.#directory.markCompressed().then(
       () => true,
       () => false,

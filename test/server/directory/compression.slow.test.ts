@@ -5,6 +5,7 @@ import { test } from 'node:test'
 import { planBootstrap, type ShardMap } from '../../../shard-map/index.ts'
 import { type OpenStoreOptions, openStore } from '../../../src/index.ts'
 import { assignIdentity, COMPRESSION_SETTING, PlacementMachine } from '../../../src/machine/index.ts'
+import { LevelKvStore } from '../../../src/storage/engines/level/index.ts'
 import { TableCompression } from '../../../src/storage/index.ts'
 import { poll } from '../../../tools/dev/cluster/poll.ts'
 import { blockWith } from '../../storage/data-store/compression.ts'
@@ -39,6 +40,13 @@ test('a new directory is compressed by default', async () => {
   assert.equal(await compresses(newDirectory(), 'a'), true)
 })
 
+test('a new embedded store compresses without reopening its engine, and keeps a small memtable', async (t) => {
+  const opened = t.mock.method(LevelKvStore, 'open')
+  await (await openStore(newDirectory())).close()
+  const [{ compression, writeBufferBytes, tableBytes = 0 }] = opened.mock.calls[0]?.arguments ?? assert.fail()
+  assert.deepEqual([compression, writeBufferBytes], ['snappy', 2 * tableBytes])
+})
+
 test('the option applies with a gateway', async () => {
   assert.equal(await compresses(newDirectory(), 'a', { compression: 'none', gateway: {} }), false)
 })
@@ -55,6 +63,7 @@ test('the engine compresses only once the mark is durable', async () => {
   }
   const compression = await TableCompression.open(directory, undefined)
   compression.onEnabled = async () => void steps.push(`enable, marked: ${directory.isCompressed}`)
+  assert.deepEqual([await compression.enableByDefault(false), steps], [false, []], 'without room to reopen')
   assert.deepEqual([await compression.enableByDefault(), compression.current], [false, 'none'])
   assert.deepEqual([await compression.enableByDefault(), compression.current], [true, 'snappy'])
   await compression.enableByDefault()
