@@ -40,6 +40,8 @@ export class ExpiryPruner {
   /** The entries that the running pass has seen, and the size of their live records. */
   #seen = 0
   #liveBytes = 0
+  /** The stale entries that writes have protected from the pass. They count towards the next one, but do not hurry it. */
+  #skipped = 0
   #endedMs = 0
   #pass: Promise<void> | undefined
   #isHurried = false
@@ -54,7 +56,9 @@ export class ExpiryPruner {
   /** Undefined while a pass is running. */
   get counts(): IndexCounts | undefined {
     if (this.#pass !== undefined) return undefined
-    return { ...this.#changed, kept: this.#kept, sincePassMs: this.#options.clock.nowMs() - this.#endedMs }
+    const { added, removed } = this.#changed
+    const sincePassMs = this.#options.clock.nowMs() - this.#endedMs
+    return { added: added + this.#skipped, removed, kept: this.#kept, sincePassMs }
   }
 
   get #changed(): { added: number; removed: number } {
@@ -99,6 +103,7 @@ export class ExpiryPruner {
     await flushed()
     this.#liveBytes = 0
     this.#seen = 0
+    this.#skipped = 0
     let stale = 0
     for (let { start } = EXPIRY_INDEX; !this.#stopped; ) {
       const iterator = kv.iterate(engineRange({ start, end: EXPIRY_INDEX.end }), PAGE)
@@ -127,8 +132,7 @@ export class ExpiryPruner {
       stale += result.deleted + result.skipped
       this.#liveBytes += result.liveBytes
       this.#before.removed += result.deleted
-      // They count as new, and so towards the next pass.
-      this.#before.added -= result.skipped
+      this.#skipped += result.skipped
       await this.#pauseAfter(result.checked + result.liveBytes / BYTES_PER_READ)
     }
     return stale
