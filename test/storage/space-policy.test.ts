@@ -6,6 +6,7 @@ import type { DiskStats } from '../../src/base/index.ts'
 import { MemoryDisk, MemoryKvStore } from '../../src/storage/engines/memory/index.ts'
 import { ChecksummedKvStore } from '../../src/storage/integrity/checksummed-kv-store.ts'
 import { engineKey, engineRange, LEDGER_RANGE } from '../../src/storage/layout.ts'
+import { measureExpansion } from '../../src/storage/space/expansion.ts'
 import { RangeLedger } from '../../src/storage/space/range-ledger.ts'
 import { type Extent, planSpace } from '../../src/storage/space/space-policy.ts'
 import { measureExtent, Surveyor } from '../../src/storage/space/surveyor.ts'
@@ -183,7 +184,8 @@ test('a small shard that compresses well does not inflate the uncompressed size 
     iterateRaw: () => assert.fail('no record is read'),
   }
   const context = { disk: () => undefined, ranges: () => [large, small], hasDamagedReplicas: () => false }
-  const { uncompressed } = await new Surveyor(kv, ledger).survey(context, true)
+  const { extents } = await new Surveyor(kv, ledger).survey(context, true)
+  const uncompressed = await measureExpansion(kv, extents)
   assert.deepEqual(
     [1, 101, 1_011].map((size) => uncompressed(size * MiB) / MiB),
     [20, 220, 2_030],

@@ -62,7 +62,10 @@ export class RangeSizer {
     const since = whole && changesSince(whole.mark, now)
     const knownBytes = since === undefined ? Math.max(diskBytes, liveBytes ?? 0) : 0
     const boundBytes = Math.max(knownBytes, counted.bytes + (since?.writtenBytes ?? writtenBytes))
-    const sample = boundBytes < SAMPLED_BYTES_MIN ? undefined : await keyCounts.estimate(range, now, diskBytes, signal)
+    // Unlike a count, a sample reads the unflushed writes, so their flush must not add them again.
+    const sampled = { ...now, writtenBytes: writtenBytes + pending.bytes }
+    const sample =
+      boundBytes < SAMPLED_BYTES_MIN ? undefined : await keyCounts.estimate(range, sampled, diskBytes, signal)
     if (sample === undefined) {
       const bytes = Math.max(counted.bytes, knownBytes)
       return { bytes, keys: counted.bytes === 0 ? 0 : (counted.keys * bytes) / counted.bytes, isSettled: false }

@@ -4,12 +4,13 @@
  * a libuv thread that the log also needs (`UV_THREADPOOL_SIZE`).
  */
 import type { Clock } from '../../base/index.ts'
-import { DataStoreError, type KeyRange, type SpaceContext } from '../data-store.ts'
+import type { KeyRange, SpaceContext } from '../data-store.ts'
 import type { LevelKvStore } from '../engines/level/index.ts'
 import type { EngineKey, EngineRange, KvStore } from '../kv-store.ts'
 import { DATA_RANGE, engineRange, STATE_RANGE, WHOLE_ENGINE } from '../layout.ts'
+import { measureExpansion } from './expansion.ts'
 import type { ExpiryPruner } from './expiry-pruner.ts'
-import { liveBytesIn, liveSlices, type RawReader } from './live-data.ts'
+import { liveBytesIn, liveSlices, type RawReader, unlessDamaged } from './live-data.ts'
 import { RangeCompactor } from './range-compactor.ts'
 import type { RangeLedger } from './range-ledger.ts'
 import {
@@ -228,7 +229,7 @@ export class SpaceReclaimer {
     const overlap = (await measureOverlap?.()) ?? (() => 0)
     this.#engineBytes = await kv.approximateBytes(WHOLE_ENGINE)
     this.#overlapBytes = overlap(WHOLE_ENGINE)
-    if (expandsTables) this.#expanded = survey.uncompressed
+    if (expandsTables) this.#expanded = await measureExpansion(kv, survey.extents)
     return { ...survey, context, overlap }
   }
 
@@ -251,10 +252,11 @@ export class SpaceReclaimer {
     const { kv, clock, flushed, level } = this.#options
     await flushed()
     const reopenings = level?.reopenings
-    const bytes = this.#expanded(await kv.approximateBytes(job))
+    const storedBytes = this.#expanded(await kv.approximateBytes(job))
+    const bytes = storedBytes + ((await level?.memtableBytes()) ?? 0)
     // Garbage that a snapshot retains is rewritten too, so the live records are then no bound.
     const isPinned = this.#snapshots.size > 0
-    const sliceBytesMin = isPinned ? bytes : Math.min(bytes, SLICE_SHARE * this.#overlapBytes)
+    const sliceBytesMin = isPinned ? bytes : Math.min(storedBytes, SLICE_SHARE * this.#overlapBytes)
     const missingAtStart = (await this.#roomFor(round, job, sliceBytesMin, isPinned)).missing
     if (missingAtStart > 0) return missingAtStart
     const isSliced = !isPinned && (await this.#roomFor(round, job, bytes, isPinned)).missing > 0
@@ -275,6 +277,13 @@ export class SpaceReclaimer {
     return 0
   }
 
+  /** `engineBytes` includes the memtable, because a compaction rewrites the table that it becomes. */
+  async #measureEngine(): Promise<{ readonly engineBytes: number; readonly memtableBytes: number }> {
+    const { kv, level } = this.#options
+    const memtableBytes = (await level?.memtableBytes()) ?? 0
+    return { memtableBytes, engineBytes: memtableBytes + this.#expanded(await kv.approximateBytes(WHOLE_ENGINE)) }
+  }
+
   /** `missing` is negative if there is room to spare. */
   async #roomFor(
     round: Round,
@@ -284,8 +293,7 @@ export class SpaceReclaimer {
   ): Promise<{ readonly missing: number; readonly output: number }> {
     const { kv, clock, level } = this.#options
     const overlapBytes = this.#expanded(round.overlap(range))
-    const storedBytes = this.#expanded(this.#engineBytes)
-    const memtableBytes = (await level?.memtableBytes()) ?? 0
+    const { engineBytes: storedBytes, memtableBytes } = await this.#measureEngine()
     const room = (): { missing: number; output: number } => {
       const engineBytes = Math.min(storedBytes, (isPinned ? undefined : round.liveBytes) ?? storedBytes)
       const output = outputBytes({ rangeBytes, overlapBytes, engineBytes, memtableBytes })
@@ -315,21 +323,16 @@ export class SpaceReclaimer {
   /** Makes the engine write its memtable, unless the disk has no room for the compaction that this can start. */
   async settle(context = this.#context): Promise<void> {
     const { kv, level } = this.#options
+    // The overlap is unknown until the first survey.
+    if (level !== undefined && context !== undefined && this.#overlapBytes === 0) await this.#beginRound(context, false)
     const neededBytes = outputBytes({
       rangeBytes: 0,
       overlapBytes: this.#expanded(LEVEL_0_SHARE * this.#overlapBytes),
-      engineBytes: this.#expanded(await kv.approximateBytes(WHOLE_ENGINE)),
-      memtableBytes: (await level?.memtableBytes()) ?? 0,
+      ...(await this.#measureEngine()),
     })
     const disk = context?.disk()
     if (disk !== undefined && disk.availableBytes < neededBytes) return
     await kv.settle()
     this.#settledBytes = await kv.approximateBytes(WHOLE_ENGINE)
   }
-}
-
-/** Corruption ends one compaction, and not the round. The scrubber reports it. */
-function unlessDamaged(error: unknown): number {
-  if (error instanceof DataStoreError && error.code === 'DAMAGED') return Number.POSITIVE_INFINITY
-  throw error
 }

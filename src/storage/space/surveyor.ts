@@ -9,8 +9,6 @@ import { type Extent, GARBAGE_BYTES_MIN, TOMBSTONES_MIN } from './space-policy.t
 
 /** A gap with more data of damaged replicas is not read, and so may have a corrupt table. */
 const GAP_BYTES_MAX = 256 * 1024 * 1024
-/** The best ratio of Snappy. A higher one means that records are still in the memtable. */
-const COMPRESSION_RATIO_MAX = 22
 const CORRUPT = 'the engine has corrupt tables; wait until the damaged replicas are rebuilt'
 const UNREAD = 'the store has large damaged replicas; wait until they are rebuilt'
 
@@ -21,17 +19,15 @@ interface Part extends EngineRange {
   readonly isGap: boolean
 }
 
-interface Compressed {
-  readonly bytes: number
-  readonly ratio: number
+export interface SurveyedExtent extends Extent {
+  /** The uncompressed size of its live records, if that has been measured. */
+  readonly liveBytes: number | undefined
 }
 
 export interface Survey {
-  readonly extents: readonly Extent[]
+  readonly extents: readonly SurveyedExtent[]
   /** Why gaps between the replicas were left out. Compacting a corrupt table stops the store. */
   readonly hazard: string | undefined
-  /** The uncompressed size of this many bytes on disk, if they belong to the extents that compress best. */
-  readonly uncompressed: (bytes: number) => number
 }
 
 export class Surveyor {
@@ -75,8 +71,7 @@ export class Surveyor {
     for (const part of parts) if (part.isGap) gaps.set(part, isDamaged ? await this.#readGap(part) : 0)
     const isCorrupt = [...gaps.values()].includes(undefined)
     let hazard = isCorrupt ? CORRUPT : undefined
-    const extents: Extent[] = []
-    const compressed: Compressed[] = []
+    const extents: SurveyedExtent[] = []
     for (const part of parts) {
       const liveBytes = gaps.get(part)
       const isClean = part.deletedBytes === 0 && !(part.isGap && part.isUncounted)
@@ -85,14 +80,9 @@ export class Surveyor {
         hazard = UNREAD
         continue
       }
-      const extent = await measureExtent(this.#kv, part, liveBytes)
-      extents.push(extent)
-      const bytes = Math.max(GARBAGE_BYTES_MIN, extent.bytes)
-      const ratio = Math.min(COMPRESSION_RATIO_MAX, (part.liveBytes ?? 0) / bytes)
-      if (ratio > 1) compressed.push({ bytes, ratio })
+      extents.push({ ...(await measureExtent(this.#kv, part, liveBytes)), liveBytes: liveBytes ?? part.liveBytes })
     }
-    compressed.sort((one, other) => other.ratio - one.ratio)
-    return { extents, hazard, uncompressed: (bytes) => uncompressedBytes(compressed, bytes) }
+    return { extents, hazard }
   }
 
   async #readGap(gap: EngineRange): Promise<number | undefined> {
@@ -105,17 +95,6 @@ export class Surveyor {
     this.#gaps.set(name, liveBytes)
     return liveBytes
   }
-}
-
-/** Takes `bytes` from the extents in their order. */
-function uncompressedBytes(extents: readonly Compressed[], bytes: number): number {
-  let [rest, result] = [bytes, 0]
-  for (const extent of extents) {
-    const taken = Math.min(rest, extent.bytes)
-    result += taken * extent.ratio
-    rest -= taken
-  }
-  return result + rest
 }
 
 /** Divides the engine's data into the given ranges of user keys, the gaps between them, and the shared sections. */

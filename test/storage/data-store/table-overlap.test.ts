@@ -27,8 +27,13 @@ test('a table across an end of the range adds the tables below it', () => {
 })
 
 test('merges that a step may trigger elsewhere count', () => {
-  assert.equal(overlapMiB('a', 'e', table(0, 'x', 'y', 16), table(0, 'x', 'z', 16)), 32)
+  assert.equal(overlapMiB('a', 'e', table(0, 'x', 'y', 16), table(0, 'x', 'z', 16)), 34)
   assert.equal(overlapMiB('a', 'e', table(1, 'h', 'p', 9)), 73)
+})
+
+test('the merge of level 0 includes the memtable', () => {
+  const level0 = [table(0, 'a', 'z', 64), table(0, 'a', 'z', 64)]
+  assert.equal(tableOverlap(level0, 8 * MiB, 64 * MiB)({ start: 'a', end: 'b' }) / MiB, 192)
 })
 
 test('a merge includes the tables that share only a boundary key', () => {

@@ -256,4 +256,28 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
     after: '',
     breaks: 'stale index entries are bounded by the live ones',
   },
+  {
+    id: 'omit the memtable from the output of a compaction',
+    area: 'space',
+    file: 'src/storage/space/space-reclaimer.ts',
+    before: 'engineBytes: memtableBytes + ',
+    after: 'engineBytes: ',
+    breaks: 'no compaction starts without room for its output',
+  },
+  {
+    id: 'write the memtable before the first survey',
+    area: 'space',
+    file: 'src/storage/space/space-reclaimer.ts',
+    before: 'this.#overlapBytes === 0',
+    after: 'this.#overlapBytes < 0',
+    breaks: 'no compaction starts without room for its output',
+  },
+  {
+    id: 'assume that an unmeasured range does not expand',
+    area: 'space',
+    file: 'src/storage/space/expansion.ts',
+    before: 'return slice.liveBytes /',
+    after: 'return 0 /',
+    breaks: 'no compaction starts without room for its output',
+  },
 ]

@@ -23,7 +23,8 @@ export function tableOverlap(
   memtableBytes = 2 * tableBytes,
 ): Overlap {
   const usualBytes = 2 * (FANOUT + 1) * tableBytes
-  const largestBytes = total([...tables].sort((a, b) => b.bytes - a.bytes).slice(0, FANOUT + 1))
+  // The memtable becomes a table before the first step.
+  const largestBytes = memtableBytes + total([...tables].sort((a, b) => b.bytes - a.bytes).slice(0, FANOUT + 1))
   if (largestBytes <= usualBytes) return () => usualBytes
   const levels = Array.from({ length: LEVELS }, (_, level) => tablesOf(tables, level))
   const anywhereBytes = Math.max(usualBytes, triggeredBytes(levels, memtableBytes))
@@ -46,7 +47,7 @@ export function tableOverlap(
 
 /** The largest merge that any step can cause: that of level 0, or of any table in a level that overflows. */
 function triggeredBytes(levels: readonly (readonly Table[])[], memtableBytes: number): number {
-  let bytes = total(levels.slice(0, 2).flat())
+  let bytes = memtableBytes + total(levels.slice(0, 2).flat())
   let arrivingBytes = memtableBytes
   for (const [level, tables] of levels.entries()) {
     arrivingBytes += total(tables)

@@ -1,0 +1,108 @@
+/** The memtable and compression in LevelDB's checks for free space, its size estimates and its start-up check. */
+import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
+import { type TestContext, test } from 'node:test'
+import {
+  type Compression,
+  type DataStore,
+  openDataStore,
+  type SpaceContext,
+  TableCompression,
+} from '../../../src/storage/index.ts'
+import { testClock } from './clock.ts'
+import { bytes, temporaryDirectory } from './support.ts'
+
+const MiB = 1024 * 1024
+const ALL = { start: '', end: undefined }
+const VALUE_BYTES = 16 * 1024
+
+async function open(t: TestContext, setting: Compression = 'snappy', directory = temporaryDirectory()) {
+  const compression = await TableCompression.open({ isCompressed: true, markCompressed: async () => {} }, setting)
+  const engine = { kind: 'classic-level', directory, compression } as const
+  // Time stands still, so the sampler's rate allows no further samples once it is used up.
+  const clock = { ...testClock, nowMs: () => 0 }
+  const store = await openDataStore({ engine, overlayBytes: 64 * MiB, clock, onFatal: assert.ifError })
+  t.after(() => store.close())
+  return store
+}
+
+function withFree(sizeMiB: number): SpaceContext {
+  return {
+    disk: () => ({ capacityBytes: 100 * MiB, availableBytes: sizeMiB * MiB, reserveBytes: 0, state: 'ample' }),
+    ranges: () => [ALL],
+    hasDamagedReplicas: () => false,
+  }
+}
+
+function put(store: DataStore, suffix: string, sizeMiB: number, newValue: (size: number) => Buffer): DataStore {
+  for (let i = 0; i < (sizeMiB * MiB) / VALUE_BYTES; i++) store.put(1, `${10_000 + i}${suffix}`, newValue(VALUE_BYTES))
+  store.setState(1, bytes('state'))
+  return store
+}
+
+test('the memtable is written only if the disk has room for it', async (t) => {
+  const store = await open(t)
+  await put(store, 'a', 8, Buffer.alloc).flush()
+  store.reclaim(withFree(6))
+  await store.settle()
+  assert.match((await store.compact(withFree(6))) ?? '', /needs another/)
+  assert.equal(await store.diskBytes(ALL), 0)
+  store.reclaim(withFree(100))
+  await store.settle()
+  assert((await store.diskBytes(ALL)) > 0)
+})
+
+test('merging the memtable with the tables needs room for both, also before the first survey', async (t) => {
+  const store = await open(t)
+  await put(store, 'a', 8, randomBytes).flush()
+  await store.settle()
+  await put(store, 'b', 8, randomBytes).flush()
+  const before = await store.diskBytes(ALL)
+  store.reclaim(withFree(12))
+  await store.settle()
+  assert.match((await store.compact(withFree(12))) ?? '', /needs another/)
+  assert.equal(await store.diskBytes(ALL), before)
+  assert.equal(await store.compact(withFree(20)), undefined)
+})
+
+for (const shard of ['measured', 'unmeasured']) {
+  test(`after a return to uncompressed tables, compacting the ${shard} shard needs room for their size`, async (t) => {
+    const directory = temporaryDirectory()
+    const compressed = await open(t, 'snappy', directory)
+    await put(compressed, 'a', 8, Buffer.alloc).flush()
+    await compressed.settle()
+    if (shard === 'measured') await compressed.scanSize(ALL, 1, 10_000)
+    assert.equal(await compressed.compact(withFree(3)), undefined)
+    await put(compressed, 'a', 0, Buffer.alloc).flush()
+    await compressed.close()
+    const store = await open(t, 'none', directory)
+    assert.match((await store.compact(withFree(7))) ?? '', /needs another/)
+    assert.equal(await store.compact(withFree(12)), undefined)
+  })
+}
+
+test('writes that were sampled before their flush count once', async (t) => {
+  const store = await open(t)
+  const middle = `${10_000 + (20 * MiB) / VALUE_BYTES}`
+  const sizeMiB = async (start: string, end?: string) =>
+    Math.round((await store.scanSize({ start, end }, 1, 1)).bytes / MiB)
+  put(store, 'a', 40, Buffer.alloc)
+  assert.deepEqual([await sizeMiB('', middle), await sizeMiB(middle)], [20, 20])
+  await store.flush()
+  await store.settle()
+  assert.deepEqual([await sizeMiB('', middle), await sizeMiB(middle)], [20, 20])
+})
+
+test('the start-up check covers the tables of four memtables', async (t) => {
+  const engine = { kind: 'classic-level', directory: temporaryDirectory(), writeBufferBytes: 24 * MiB } as const
+  const options = { engine, overlayBytes: 64 * MiB, clock: testClock, onFatal: assert.ifError }
+  const first = await openDataStore(options)
+  for (const suffix of 'abcd') {
+    await put(first, suffix, 20, Buffer.alloc).flush()
+    await first.settle()
+  }
+  await first.close()
+  const store = await openDataStore(options)
+  t.after(() => store.close())
+  assert(store.scrub.bytes >= 80 * MiB, `${store.scrub.bytes} bytes were verified`)
+})
