@@ -40,7 +40,7 @@ import { Liveness } from './liveness.ts'
 import { LivenessEvents } from './liveness-events.ts'
 import type { PlacementOptions } from './options.ts'
 import { ClusterPolicy } from './policy/cluster-policy.ts'
-import { isRepairing } from './progress/movements.ts'
+import { snapshotFloor } from './progress/movements.ts'
 import { Registration } from './registration.ts'
 import { SettingsPublisher } from './settings-publisher.ts'
 import { changesFor, isMergedAway, ShardReports } from './shard-reports.ts'
@@ -354,9 +354,7 @@ export class PlacementService implements PlacementHandler {
         leaders: this.#liveness.leadersFor(heartbeat, this.#options.clock.nowMs()),
         config: config.version > heartbeat.configVersion ? config : undefined,
         snapshotBytesPerSecond: Math.round(snapshotBytesPerSecond),
-        repairBytesPerSecond: isRepairing(machine.operators.running, map)
-          ? Math.round(repairBytesPerSecond)
-          : undefined,
+        repairBytesPerSecond: snapshotFloor(machine.operators.running, map, repairBytesPerSecond),
         formats,
         timeMs,
       },

@@ -1,12 +1,16 @@
-/** `placement.limits.repairBytesPerSecond` reaches the stores only while a repair or decommission is copying. */
+/** `placement.limits.repairBytesPerSecond` reaches the stores only while replicas are copied, and halved for balancing. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { PLACEMENT_SHARD } from '../../shard-map/index.ts'
+import type { PlacementMachine } from '../../src/machine/index.ts'
+import { snapshotFloor } from '../../src/placement/progress/movements.ts'
 import { PLACEMENT_DEFAULTS } from '../../src/placement/settings.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster, WAIT_MS } from '../store/cluster.ts'
 import { ask, movements } from './admin.ts'
 
+const MiB = 1024 * 1024
 const LIMIT = 64 * 1024
 const FLOOR = LIMIT / 2
 
@@ -16,7 +20,7 @@ function floorsOf(cluster: TestCluster): number[] {
 }
 
 for (const kind of ['decommission', 'repair', 'rebalance'] as const) {
-  test(`a ${kind} ${kind === 'rebalance' ? 'has no' : 'has a live'} floor on all stores`, async () => {
+  test(`a ${kind} ${kind === 'rebalance' ? 'has half the' : 'has the'} live floor on all stores`, async () => {
     const limits = { snapshotBytesPerSecond: LIMIT, repairBytesPerSecond: FLOOR }
     const defaults = { ...PLACEMENT_DEFAULTS, ...limits, downAfterMs: 4_000 }
     const schedulers = kind === 'rebalance' ? (['balance-replicas'] as const) : (['repair', 'drain'] as const)
@@ -30,10 +34,13 @@ for (const kind of ['decommission', 'repair', 'rebalance'] as const) {
         await poll('s4 has joined', WAIT_MS, () => ask(cluster, { what: kind, store: 's3', dryRun: false }))
       await poll('a copy runs', WAIT_MS, () => cluster.store('s4').snapshots.receiving > 0)
       await sleep(2_000)
-      assert.deepEqual(floorsOf(cluster), [kind === 'rebalance' ? 0 : FLOOR])
+      assert.deepEqual(floorsOf(cluster), [kind === 'rebalance' ? FLOOR / 2 : FLOOR])
       await ask(cluster, { what: 'configure', settings: [['placement.limits.repairBytesPerSecond', 4 * LIMIT]] })
       await sleep(2_000)
-      assert.deepEqual(floorsOf(cluster), [kind === 'rebalance' ? 0 : LIMIT], 'the upper limit overrides it')
+      assert.deepEqual(floorsOf(cluster), [kind === 'rebalance' ? LIMIT / 2 : LIMIT], 'the upper limit overrides it')
+      const { operators, map } = (await cluster.leader(PLACEMENT_SHARD)).machine as PlacementMachine
+      const raised = snapshotFloor(operators.running, map, 128 * MiB)
+      assert.equal(raised, (kind === 'rebalance' ? 16 : 128) * MiB)
       await poll('it ends', 4 * WAIT_MS, () => sleep(500).then(async () => (await movements(cluster)).length === 0))
       await sleep(2_000)
       assert.deepEqual(floorsOf(cluster), [0])

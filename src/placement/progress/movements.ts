@@ -23,6 +23,8 @@ import { CopyRate, type Rate } from './copy-rate.ts'
 
 /** Bounds the cost of polling, whatever the number of callers. */
 const CACHE_MS = 500
+/** In bytes per second. Raising the repair rate must not make routine balancing delay more requests. */
+const BALANCING_FLOOR_MAX = 16 * 1024 * 1024
 /** Longer than the cooldowns after a move and after a failure. */
 const HISTORY_MS = 75_000
 /** The time to copy a smaller replica hardly depends on its size. */
@@ -164,13 +166,24 @@ export class Movements {
 }
 
 /**
- * Whether a repair or decommission is copying a replica. The repair rate then applies to all Raft snapshots, because
- * balancing starts no moves meanwhile, and the remaining transfers occupy slots that the repair needs.
+ * The rate below which requests must not slow Raft snapshots, or undefined if no replica is being copied. The repair rate
+ * applies to all of them, because balancing starts no moves meanwhile, and the others occupy slots that the repair needs.
+ *
+ * Balancing has a lower floor. Installations delay some requests at any rate, so without one the pacer would fall to its
+ * minimum, and prolong the delays instead of preventing them.
  */
-export function isRepairing(running: MovementInputs['running'], map: ShardMap): boolean {
-  for (const operator of running.values())
-    if (copiesOf(operator, map).some(({ key }) => key !== 'rebalance')) return true
-  return false
+export function snapshotFloor(
+  running: MovementInputs['running'],
+  map: ShardMap,
+  repairBytesPerSecond: number,
+): number | undefined {
+  let isBalancing = false
+  for (const operator of running.values()) {
+    const copies = copiesOf(operator, map)
+    if (copies.some(({ key }) => key !== 'rebalance')) return Math.round(repairBytesPerSecond)
+    isBalancing ||= copies.length > 0
+  }
+  return isBalancing ? Math.round(Math.min(repairBytesPerSecond / 2, BALANCING_FLOOR_MAX)) : undefined
 }
 
 /**

@@ -180,7 +180,7 @@ export interface StoreHeartbeatResponse {
   readonly formats?: FormatsResponse | undefined
   /** Cluster time. Undefined if the driver cannot vouch for it, and from older releases. */
   readonly timeMs?: number | undefined
-  /** The floor of the Raft snapshot rate. Undefined unless a repair or decommission is copying, and from older releases. */
+  /** The floor of the Raft snapshot rate. Undefined unless a scheduler is copying a replica, and from older releases. */
   readonly repairBytesPerSecond?: number | undefined
 }
 

@@ -336,7 +336,7 @@ const placement = z.strictObject({
     ),
     repairBytesPerSecond: setting(
       size(0, 1024 * GiB),
-      'per-store rate that Raft snapshots keep during a repair or decommission, even if request latency rises. A lower `snapshotBytesPerSecond` overrides it, and 0 disables it',
+      'per-store rate that Raft snapshots keep during a repair or decommission, even if request latency rises. Balancing keeps half of it, up to 16MiB. A lower `snapshotBytesPerSecond` overrides it, and 0 disables it',
       { default: DEFAULTS.placement.repairBytesPerSecond, dynamic: true },
     ),
   }),

@@ -13,7 +13,7 @@ export class ByteBudget {
   readonly #guaranteed = new Reservations(CATCH_UP_MS)
   /** The upper limit, for the bytes on the wire. It must be positive. Changes do not affect existing reservations. */
   bytesPerSecond = Number.POSITIVE_INFINITY
-  /** The rate below which the pacer must not push transfers, or 0 if no repair is running. */
+  /** The rate below which the pacer must not push transfers, or 0 if no scheduler is copying a replica. */
   floorBytesPerSecond = 0
 
   /** `pacer` lowers the rate further while foreground requests are slow. */
