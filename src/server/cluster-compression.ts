@@ -9,8 +9,6 @@ import type { Resources } from './node-resources.ts'
 
 export const NEW_CLUSTER_COMPRESSION: Compression = 'snappy'
 const RETRY_MS = 10_000
-/** Reopening writes both memtables as tables, and a flush can take each above its size. A failure stops the store. */
-const REOPENING_MEMTABLES = 4
 
 /** The cluster settings that a store with this `storage.compression` proposes for a new cluster. */
 export function foundingSettings(compression: Compression = NEW_CLUSTER_COMPRESSION): [string, string][] {
@@ -23,11 +21,13 @@ export function followClusterCompression(
   settings: SettingsCache,
 ): void {
   if (storage.engine.kind !== 'classic-level' || storage.engine.compression === undefined) return
-  const { compression, writeBufferBytes = 0 } = storage.engine
+  const { compression, writeBufferBytes = 0, flushBytes = 0 } = storage.engine
+  // Reopening writes both memtables as tables, and a flush can take each above its size. A failure stops the store.
+  const reopeningBytes = 2 * (writeBufferBytes + Math.min(flushBytes, options.overlayBytes))
   let enabling: Promise<void> | undefined
   const enable = async (): Promise<void> => {
     const disk = await storage.space?.().catch(() => undefined)
-    const hasRoom = disk === undefined || disk.availableBytes >= REOPENING_MEMTABLES * writeBufferBytes
+    const hasRoom = disk === undefined || disk.availableBytes >= reopeningBytes
     if (closers.isClosing || (await compression.enableByDefault(hasRoom))) return
     options.logger.log('warn', 'compression cannot be enabled yet, because the disk is full or rejects writes')
     options.clock.after(RETRY_MS, () => {

@@ -16,6 +16,7 @@ import {
   markChecked,
   Reopener,
   repairVersions,
+  TableExpansion,
   TableScrubber,
   tableOverlap,
 } from './engines/level/index.ts'
@@ -40,7 +41,7 @@ import {
   WorkerRunner,
   WorkerTasks,
 } from './snapshot/index.ts'
-import type { Overlap } from './space/space-policy.ts'
+import type { Expansion, Overlap } from './space/space-policy.ts'
 
 export type DataEngine =
   | {
@@ -92,6 +93,7 @@ interface EngineLocation {
   readonly staging: Staging
   /** See `SpaceReclaimerOptions`. */
   readonly measureOverlap?: () => Promise<Overlap>
+  readonly measureExpansion?: ((toleratedRatio: number) => Promise<Expansion>) | undefined
   /** Whether there is nothing to open yet. */
   readonly isEmpty: () => Promise<boolean>
   /** Opens the raw adapter, without checksums, for recovery. */
@@ -136,7 +138,7 @@ export async function openDataStore(options: DataStoreOptions): Promise<DataStor
     corruption: location.corruption,
     staging: location.staging,
     measureOverlap: location.measureOverlap,
-    expandsTables: options.engine.kind === 'classic-level' && options.engine.compression?.expandsTables === true,
+    measureExpansion: location.measureExpansion,
     runner: location.runnerOn(recovered.kv),
     overlayBytesMax: overlayLimit(options),
     runKeysMin: options.runKeysMin,
@@ -247,6 +249,7 @@ function levelLocation(
   const files = new EngineFiles(engine.directory, database.directory, options.ownership)
   const { corruption } = files
   const scrubber = new TableScrubber({ directory: database.directory, corruption, clock, startupCheckBytes })
+  const expansion = engine.compression?.expandsTables === true ? new TableExpansion(database.directory) : undefined
   let opened: LevelKvStore | undefined
   let repairedKeys = 0
   const level = (): LevelKvStore => present(opened, 'the engine that was opened')
@@ -257,6 +260,7 @@ function levelLocation(
     scrubber,
     staging: new FileStaging(files.snapshots),
     measureOverlap: async () => tableOverlap(await scrubber.listTables(), tableBytes, writeBufferBytes),
+    measureExpansion: expansion && (async (ratio) => await expansion.measure(await scrubber.listTables(), ratio)),
     isEmpty: async () => !(await hasEngine(database.directory)),
     open: () =>
       files.open(async () => {

@@ -6,10 +6,9 @@ import type { DiskStats } from '../../src/base/index.ts'
 import { MemoryDisk, MemoryKvStore } from '../../src/storage/engines/memory/index.ts'
 import { ChecksummedKvStore } from '../../src/storage/integrity/checksummed-kv-store.ts'
 import { engineKey, engineRange, LEDGER_RANGE } from '../../src/storage/layout.ts'
-import { measureExpansion } from '../../src/storage/space/expansion.ts'
 import { RangeLedger } from '../../src/storage/space/range-ledger.ts'
 import { type Extent, planSpace } from '../../src/storage/space/space-policy.ts'
-import { measureExtent, Surveyor } from '../../src/storage/space/surveyor.ts'
+import { measureExtent } from '../../src/storage/space/surveyor.ts'
 import { scaled } from '../support/scale.ts'
 
 const MiB = 1024 * 1024
@@ -171,23 +170,4 @@ test('counts survive a restart, a merge deletes a record, and a corrupt record c
   assert.equal(third.countsOf(ALL).deletedBytes, 0)
   await saveAndLoad(third)
   assert.deepEqual(keys(), [])
-})
-
-test('a small shard that compresses well does not inflate the uncompressed size of the others', async () => {
-  const small = { start: '', end: 'm', bytes: MiB, liveBytes: 20 * MiB }
-  const large = { start: 'm', end: undefined, bytes: 1_000 * MiB, liveBytes: 2_000 * MiB }
-  const ledger = new RangeLedger()
-  for (const shard of [small, large]) ledger.recordLiveBytes(ledger.countsOf(engineRange(shard)), shard.liveBytes)
-  const kv = {
-    approximateBytes: async ({ start }: { start: string }) =>
-      [small, large].find((shard) => engineRange(shard).start === start)?.bytes ?? 0,
-    iterateRaw: () => assert.fail('no record is read'),
-  }
-  const context = { disk: () => undefined, ranges: () => [large, small], hasDamagedReplicas: () => false }
-  const { extents } = await new Surveyor(kv, ledger).survey(context, true)
-  const uncompressed = await measureExpansion(kv, extents)
-  assert.deepEqual(
-    [1, 101, 1_011].map((size) => uncompressed(size * MiB) / MiB),
-    [20, 220, 2_030],
-  )
 })

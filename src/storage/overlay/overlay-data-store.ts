@@ -40,7 +40,7 @@ import type { Count } from '../sampling/record-counter.ts'
 import { type Pause, SnapshotReceiver, type Staging } from '../snapshot/index.ts'
 import { ExpiryPruner } from '../space/expiry-pruner.ts'
 import type { Overlap } from '../space/space-policy.ts'
-import { SpaceReclaimer } from '../space/space-reclaimer.ts'
+import { SpaceReclaimer, type SpaceReclaimerOptions } from '../space/space-reclaimer.ts'
 import { wantsEarlyFlush } from './early-flush.ts'
 import { ExpiryIndex } from './expiry-index.ts'
 import { fillBatch } from './fill-batch.ts'
@@ -68,8 +68,7 @@ export interface OverlayDataStoreParts extends StoredGroupsParts {
   readonly overlayBytesMax: number
   readonly runKeysMin: number | undefined
   readonly measureOverlap: (() => Promise<Overlap>) | undefined
-  /** See `SpaceReclaimerOptions`. */
-  readonly expandsTables: boolean
+  readonly measureExpansion: SpaceReclaimerOptions['measureExpansion']
   readonly clock: Clock
   readonly pause: Pause
   readonly onFatal: (error: DataStoreError) => void

@@ -1,6 +1,5 @@
 /** Reads the live data of a range, which is a certain bound of what compacting it writes. */
 
-import { DataStoreError } from '../data-store.ts'
 import { readPages } from '../engines/read-pages.ts'
 import type { EngineIterator, EngineRange, IterateOptions } from '../kv-store.ts'
 
@@ -40,10 +39,4 @@ export async function liveBytesIn(kv: RawReader, range: EngineRange, bytesMax: n
   for await (const { end, liveBytes } of liveSlices(kv, range, bytesMax))
     return end === range.end ? liveBytes : Number.POSITIVE_INFINITY
   return 0
-}
-
-/** Maps corruption to an unbounded size, so that it ends one compaction and not the round. The scrubber reports it. */
-export function unlessDamaged(error: unknown): number {
-  if (error instanceof DataStoreError && error.code === 'DAMAGED') return Number.POSITIVE_INFINITY
-  throw error
 }

@@ -4,17 +4,17 @@
  * a libuv thread that the log also needs (`UV_THREADPOOL_SIZE`).
  */
 import type { Clock } from '../../base/index.ts'
-import type { KeyRange, SpaceContext } from '../data-store.ts'
+import { DataStoreError, type KeyRange, type SpaceContext } from '../data-store.ts'
 import type { LevelKvStore } from '../engines/level/index.ts'
 import type { EngineKey, EngineRange, KvStore } from '../kv-store.ts'
 import { DATA_RANGE, engineRange, STATE_RANGE, WHOLE_ENGINE } from '../layout.ts'
-import { measureExpansion } from './expansion.ts'
 import type { ExpiryPruner } from './expiry-pruner.ts'
-import { liveBytesIn, liveSlices, type RawReader, unlessDamaged } from './live-data.ts'
+import { liveBytesIn, liveSlices, type RawReader } from './live-data.ts'
 import { RangeCompactor } from './range-compactor.ts'
 import type { RangeLedger } from './range-ledger.ts'
 import {
   byReward,
+  type Expansion,
   joinNeighbours,
   missingBytes,
   type Overlap,
@@ -48,8 +48,8 @@ export interface SpaceReclaimerOptions {
   readonly pruner: ExpiryPruner
   /** Undefined if the engine leaves no garbage. */
   readonly measureOverlap: (() => Promise<Overlap>) | undefined
-  /** Whether compactions write compressed tables uncompressed, so that their output exceeds their input. */
-  readonly expandsTables: boolean
+  /** Defined if compactions write compressed tables uncompressed, so that their output exceeds their input. */
+  readonly measureExpansion?: ((toleratedRatio: number) => Promise<Expansion>) | undefined
   /** Resolves when the flush that is running, if any, has reached the engine. */
   readonly flushed: () => Promise<void> | undefined
   readonly onWriteFailed: (error: unknown) => Error
@@ -85,8 +85,7 @@ export class SpaceReclaimer {
   #engineBytes = 0
   /** The part of the overlap that applies to every range. */
   #overlapBytes = 0
-  /** The most that a compaction writes for this many bytes on disk. */
-  #expanded = (bytes: number): number => bytes
+  #expanded: Expansion = (bytes) => bytes
   #context: SpaceContext | undefined
   /** The size of the live tables when obsolete ones were last deleted, or undefined after a compaction. */
   #settledBytes: number | undefined = 0
@@ -224,13 +223,19 @@ export class SpaceReclaimer {
   }
 
   async #beginRound(context: SpaceContext, isComplete: boolean): Promise<Round> {
-    const { kv, measureOverlap, expandsTables } = this.#options
-    const survey = await this.#surveyor.survey(context, isComplete || expandsTables)
+    const survey = await this.#surveyor.survey(context, isComplete)
+    this.#engineBytes = await this.#options.kv.approximateBytes(WHOLE_ENGINE)
+    return { ...survey, context, overlap: await this.#measureTables(context) }
+  }
+
+  async #measureTables(context: SpaceContext): Promise<Overlap> {
+    const { measureOverlap, measureExpansion } = this.#options
     const overlap = (await measureOverlap?.()) ?? (() => 0)
-    this.#engineBytes = await kv.approximateBytes(WHOLE_ENGINE)
-    this.#overlapBytes = overlap(WHOLE_ENGINE)
-    if (expandsTables) this.#expanded = await measureExpansion(kv, survey.extents)
-    return { ...survey, context, overlap }
+    const overlapBytes = overlap(WHOLE_ENGINE)
+    // A step rewrites the overlap and a slice of its range.
+    this.#expanded = (await measureExpansion?.(spareBytes(context.disk()) / (2 * overlapBytes))) ?? this.#expanded
+    this.#overlapBytes = overlapBytes
+    return overlap
   }
 
   /** Returns undefined until the snapshots that were open at the first attempt have closed. */
@@ -323,8 +328,8 @@ export class SpaceReclaimer {
   /** Makes the engine write its memtable, unless the disk has no room for the compaction that this can start. */
   async settle(context = this.#context): Promise<void> {
     const { kv, level } = this.#options
-    // The overlap is unknown until the first survey.
-    if (level !== undefined && context !== undefined && this.#overlapBytes === 0) await this.#beginRound(context, false)
+    // The overlap is unknown until the first round.
+    if (level !== undefined && context !== undefined && this.#overlapBytes === 0) await this.#measureTables(context)
     const neededBytes = outputBytes({
       rangeBytes: 0,
       overlapBytes: this.#expanded(LEVEL_0_SHARE * this.#overlapBytes),
@@ -335,4 +340,10 @@ export class SpaceReclaimer {
     await kv.settle()
     this.#settledBytes = await kv.approximateBytes(WHOLE_ENGINE)
   }
+}
+
+/** Corruption ends one compaction, and not the round. The scrubber reports it. */
+function unlessDamaged(error: unknown): number {
+  if (error instanceof DataStoreError && error.code === 'DAMAGED') return Number.POSITIVE_INFINITY
+  throw error
 }

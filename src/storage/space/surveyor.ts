@@ -19,13 +19,8 @@ interface Part extends EngineRange {
   readonly isGap: boolean
 }
 
-export interface SurveyedExtent extends Extent {
-  /** The uncompressed size of its live records, if that has been measured. */
-  readonly liveBytes: number | undefined
-}
-
 export interface Survey {
-  readonly extents: readonly SurveyedExtent[]
+  readonly extents: readonly Extent[]
   /** Why gaps between the replicas were left out. Compacting a corrupt table stops the store. */
   readonly hazard: string | undefined
 }
@@ -71,7 +66,7 @@ export class Surveyor {
     for (const part of parts) if (part.isGap) gaps.set(part, isDamaged ? await this.#readGap(part) : 0)
     const isCorrupt = [...gaps.values()].includes(undefined)
     let hazard = isCorrupt ? CORRUPT : undefined
-    const extents: SurveyedExtent[] = []
+    const extents: Extent[] = []
     for (const part of parts) {
       const liveBytes = gaps.get(part)
       const isClean = part.deletedBytes === 0 && !(part.isGap && part.isUncounted)
@@ -80,7 +75,7 @@ export class Surveyor {
         hazard = UNREAD
         continue
       }
-      extents.push({ ...(await measureExtent(this.#kv, part, liveBytes)), liveBytes: liveBytes ?? part.liveBytes })
+      extents.push(await measureExtent(this.#kv, part, liveBytes))
     }
     return { extents, hazard }
   }

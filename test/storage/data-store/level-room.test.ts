@@ -1,7 +1,10 @@
 /** The memtable and compression in LevelDB's checks for free space, its size estimates and its start-up check. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
+import path from 'node:path'
 import { type TestContext, test } from 'node:test'
+import { Manifest } from '../../../src/storage/engines/level/manifest.ts'
+import { expansionOf, TableExpansion } from '../../../src/storage/engines/level/table-expansion.ts'
 import {
   type Compression,
   type DataStore,
@@ -65,21 +68,42 @@ test('merging the memtable with the tables needs room for both, also before the 
   assert.equal(await store.compact(withFree(20)), undefined)
 })
 
-for (const shard of ['measured', 'unmeasured']) {
-  test(`after a return to uncompressed tables, compacting the ${shard} shard needs room for their size`, async (t) => {
-    const directory = temporaryDirectory()
-    const compressed = await open(t, 'snappy', directory)
-    await put(compressed, 'a', 8, Buffer.alloc).flush()
-    await compressed.settle()
-    if (shard === 'measured') await compressed.scanSize(ALL, 1, 10_000)
-    assert.equal(await compressed.compact(withFree(3)), undefined)
-    await put(compressed, 'a', 0, Buffer.alloc).flush()
-    await compressed.close()
-    const store = await open(t, 'none', directory)
-    assert.match((await store.compact(withFree(7))) ?? '', /needs another/)
-    assert.equal(await store.compact(withFree(12)), undefined)
-  })
-}
+test('after a return to uncompressed tables, a compaction needs room for their size, and no more', async (t) => {
+  const directory = temporaryDirectory()
+  const compressed = await open(t, 'snappy', directory)
+  compressed.put(1, '0', randomBytes(MiB))
+  await put(compressed, 'a', 8, Buffer.alloc).flush()
+  await compressed.settle()
+  assert.equal(await compressed.compact(withFree(4)), undefined)
+  await compressed.close()
+  const store = await open(t, 'none', directory)
+  // An incomplete count underestimates the shard.
+  await store.scanSize(ALL, 1, 1)
+  assert.match((await store.compact(withFree(10))) ?? '', /needs another 2 MiB/)
+  assert.equal(await store.compact(withFree(12)), undefined)
+})
+
+test('tables are measured only if room is short, and those of this process never expand', async (t) => {
+  const directory = temporaryDirectory()
+  const store = await open(t, 'snappy', directory)
+  const halfRandom = (size: number) => Buffer.concat([randomBytes(size / 2)], size)
+  await put(store, 'a', 4, halfRandom).flush()
+  await store.settle()
+  const level = path.join(directory, 'level')
+  const [table = assert.fail()] = (await (await Manifest.find(level)).readOn()).values()
+  const expansion = new TableExpansion(level)
+  assert.equal((await expansion.measure([table], 100))(table.bytes), 22 * table.bytes)
+  assert.equal(((await expansion.measure([table], 1))(table.bytes) / MiB).toFixed(1), '4.0')
+  assert.equal((await expansion.measure([{ ...table, number: 99 }], 100))(MiB), MiB)
+})
+
+test('a small table that compresses well does not inflate the others', () => {
+  const expanded = expansionOf([
+    { bytes: 1_000, ratio: 2 },
+    { bytes: 1, ratio: 20 },
+  ])
+  assert.deepEqual([1, 101, 1_011].map(expanded), [20, 220, 2_030])
+})
 
 test('writes that were sampled before their flush count once', async (t) => {
   const store = await open(t)

@@ -273,11 +273,11 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
     breaks: 'no compaction starts without room for its output',
   },
   {
-    id: 'assume that an unmeasured range does not expand',
+    id: 'assume that a compressed block does not expand',
     area: 'space',
-    file: 'src/storage/space/expansion.ts',
-    before: 'return slice.liveBytes /',
-    after: 'return 0 /',
+    file: 'src/storage/engines/level/table-expansion.ts',
+    before: 'contentBytesOf(bytes, handle) - handle.bytes',
+    after: '0 * contentBytesOf(bytes, handle)',
     breaks: 'no compaction starts without room for its output',
   },
 ]

@@ -28,7 +28,7 @@ export const DELETION = 0
 const UNCOMPRESSED = 0
 const SNAPPY = 1
 /** A Snappy element of three bytes yields at most 64. */
-const EXPANSION_MAX = 22
+export const EXPANSION_MAX = 22
 const MAGIC = Buffer.from('57fb808b247547db', 'hex')
 
 export interface BlockHandle {
@@ -97,6 +97,12 @@ export async function contentOf(
     // The package throws only for malformed input.
     return undefined
   }
+}
+
+/** The uncompressed length of a block in a whole table, without decompressing it. A Snappy block starts with it. */
+export function contentBytesOf(table: Buffer, { offset, bytes }: BlockHandle): number {
+  if (table[offset + bytes] !== SNAPPY) return bytes
+  return Math.min(EXPANSION_MAX * bytes, new VarintReader(table.subarray(offset, offset + bytes)).number())
 }
 
 /** Returns the uncompressed content followed by its trailer. */

@@ -3,6 +3,7 @@
 export { KernelLock } from './kernel-lock.ts'
 export { LevelKvStore, type LevelOptions } from './level-kv-store.ts'
 export { Reopener } from './reopener.ts'
+export { TableExpansion } from './table-expansion.ts'
 export { tableOverlap } from './table-overlap.ts'
 export { hasEngine, TableScrubber } from './table-scrubber.ts'
 export { markChecked, repairVersions } from './version-repair.ts'

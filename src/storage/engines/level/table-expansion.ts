@@ -1,0 +1,67 @@
+/**
+ * Bounds how much compressed tables grow when compactions rewrite them without compression. Each block states its
+ * uncompressed length, so a table is read once and nothing is estimated. An unread table counts with Snappy's best ratio.
+ */
+import { promises as fs } from 'node:fs'
+import path from 'node:path'
+import type { Expansion } from '../../space/space-policy.ts'
+import { contentBytesOf, EXPANSION_MAX } from './block.ts'
+import { type LiveTable, nameOf } from './manifest.ts'
+import { checkTable } from './table-check.ts'
+import type { IndexEntry, TableIndex } from './table-index.ts'
+
+/** Limits one call, because closing the store waits for it. */
+const READ_BYTES_MAX = 1024 * 1024 * 1024
+
+export class TableExpansion {
+  readonly #directory: string
+  /** The tables of the first call, with their ratios once they are read. Later tables are not compressed. */
+  #ratios: Map<number, number | undefined> | undefined
+
+  constructor(directory: string) {
+    this.#directory = directory
+  }
+
+  /** `toleratedRatio` is the growth for which the disk has room. No table is read if none can exceed it. */
+  async measure(tables: readonly LiveTable[], toleratedRatio: number): Promise<Expansion> {
+    // The list is also empty if the MANIFEST could not be read.
+    if (tables.length === 0) return expansionOf([])
+    this.#ratios ??= new Map(tables.map(({ number }) => [number, undefined]))
+    const ratios = this.#ratios
+    const older = tables.filter(({ number }) => ratios.has(number))
+    let budgetBytes = toleratedRatio < EXPANSION_MAX ? READ_BYTES_MAX : 0
+    for (const table of older) {
+      if (budgetBytes <= 0 || ratios.get(table.number) !== undefined) continue
+      budgetBytes -= table.bytes
+      // A compaction may have deleted the table. The scrubber reports any other failure.
+      ratios.set(table.number, await this.#readRatio(table).catch(() => undefined))
+    }
+    return expansionOf(older.map(({ number, bytes }) => ({ bytes, ratio: ratios.get(number) ?? EXPANSION_MAX })))
+  }
+
+  async #readRatio(table: LiveTable): Promise<number> {
+    const file = path.join(this.#directory, nameOf(table))
+    let blocks: readonly IndexEntry[] = []
+    const select = (index: TableIndex): IndexEntry[] => {
+      blocks = index.entries()
+      return []
+    }
+    if ((await checkTable(file, table, { select, skipsFilter: true }))?.length !== 0) return EXPANSION_MAX
+    const bytes = await fs.readFile(file)
+    return 1 + blocks.reduce((sum, { handle }) => sum + contentBytesOf(bytes, handle) - handle.bytes, 0) / table.bytes
+  }
+}
+
+/** Takes the bytes from the tables that compress best. */
+export function expansionOf(tables: readonly { readonly bytes: number; readonly ratio: number }[]): Expansion {
+  const sorted = [...tables].sort((one, other) => other.ratio - one.ratio)
+  return (bytes) => {
+    let [rest, result] = [bytes, 0]
+    for (const table of sorted) {
+      const taken = Math.min(rest, table.bytes)
+      result += taken * table.ratio
+      rest -= taken
+    }
+    return result + rest
+  }
+}
