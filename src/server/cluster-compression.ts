@@ -27,7 +27,7 @@ export function followClusterCompression(
   let enabling: Promise<void> | undefined
   const enable = async (): Promise<void> => {
     const disk = await storage.space?.().catch(() => undefined)
-    const hasRoom = disk === undefined || disk.availableBytes >= reopeningBytes
+    const hasRoom = disk === undefined || (disk.dataDisk ?? disk).availableBytes >= reopeningBytes
     if (closers.isClosing || (await compression.enableByDefault(hasRoom))) return
     options.logger.log('warn', 'compression cannot be enabled yet, because the disk is full or rejects writes')
     options.clock.after(RETRY_MS, () => {

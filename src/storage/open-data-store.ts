@@ -41,7 +41,7 @@ import {
   WorkerRunner,
   WorkerTasks,
 } from './snapshot/index.ts'
-import type { Expansion, Overlap } from './space/space-policy.ts'
+import type { MeasureExpansion, Overlap } from './space/space-policy.ts'
 
 export type DataEngine =
   | {
@@ -93,7 +93,7 @@ interface EngineLocation {
   readonly staging: Staging
   /** See `SpaceReclaimerOptions`. */
   readonly measureOverlap?: () => Promise<Overlap>
-  readonly measureExpansion?: ((toleratedRatio: number) => Promise<Expansion>) | undefined
+  readonly measureExpansion?: MeasureExpansion | undefined
   /** Whether there is nothing to open yet. */
   readonly isEmpty: () => Promise<boolean>
   /** Opens the raw adapter, without checksums, for recovery. */
@@ -260,7 +260,8 @@ function levelLocation(
     scrubber,
     staging: new FileStaging(files.snapshots),
     measureOverlap: async () => tableOverlap(await scrubber.listTables(), tableBytes, writeBufferBytes),
-    measureExpansion: expansion && (async (ratio) => await expansion.measure(await scrubber.listTables(), ratio)),
+    measureExpansion:
+      expansion && (async (isWorthReading) => await expansion.measure(await scrubber.listTables(), isWorthReading)),
     isEmpty: async () => !(await hasEngine(database.directory)),
     open: () =>
       files.open(async () => {

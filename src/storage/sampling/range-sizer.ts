@@ -8,6 +8,7 @@ import { engineRange } from '../layout.ts'
 import type { RangeLedger } from '../space/range-ledger.ts'
 import type { KeyCounts } from './key-counts.ts'
 import { type Count, combinedKeys, type Mark, RecordCounter } from './record-counter.ts'
+import { SAMPLE_COST_BYTES_MAX } from './sample-range.ts'
 
 /** A smaller range is soon counted. */
 const SAMPLED_BYTES_MIN = 4 * 1024 * 1024
@@ -62,8 +63,8 @@ export class RangeSizer {
     const since = whole && changesSince(whole.mark, now)
     const knownBytes = since === undefined ? Math.max(diskBytes, liveBytes ?? 0) : 0
     const boundBytes = Math.max(knownBytes, counted.bytes + (since?.writtenBytes ?? writtenBytes))
-    // Unlike a count, a sample reads the unflushed writes, so their flush must not add them again.
-    const sampled = { ...now, writtenBytes: writtenBytes + pending.bytes }
+    // Unlike a count, a sample reads the unflushed writes within its budget, so their flush must not add them again.
+    const sampled = { ...now, writtenBytes: writtenBytes + Math.min(pending.bytes, SAMPLE_COST_BYTES_MAX) }
     const sample =
       boundBytes < SAMPLED_BYTES_MIN ? undefined : await keyCounts.estimate(range, sampled, diskBytes, signal)
     if (sample === undefined) {

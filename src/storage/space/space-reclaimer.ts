@@ -16,6 +16,7 @@ import {
   byReward,
   type Expansion,
   joinNeighbours,
+  type MeasureExpansion,
   missingBytes,
   type Overlap,
   outputBytes,
@@ -42,14 +43,14 @@ const STOPPING = 'the store is stopping'
 export interface SpaceReclaimerOptions {
   readonly kv: KvStore & RawReader
   /** The same engine, if it is LevelDB. */
-  readonly level?: Pick<LevelKvStore, 'undoLog' | 'reopenings' | 'memtableBytes'> | undefined
+  readonly level?: Pick<LevelKvStore, 'undoLog' | 'reopenings' | 'memtableBytes' | 'isLevel0Due'> | undefined
   readonly clock: Clock
   readonly ledger: RangeLedger
   readonly pruner: ExpiryPruner
   /** Undefined if the engine leaves no garbage. */
   readonly measureOverlap: (() => Promise<Overlap>) | undefined
   /** Defined if compactions write compressed tables uncompressed, so that their output exceeds their input. */
-  readonly measureExpansion?: ((toleratedRatio: number) => Promise<Expansion>) | undefined
+  readonly measureExpansion?: MeasureExpansion | undefined
   /** Resolves when the flush that is running, if any, has reached the engine. */
   readonly flushed: () => Promise<void> | undefined
   readonly onWriteFailed: (error: unknown) => Error
@@ -223,18 +224,21 @@ export class SpaceReclaimer {
   }
 
   async #beginRound(context: SpaceContext, isComplete: boolean): Promise<Round> {
+    if (this.#overlapBytes === 0) await this.#measureTables()
+    // A step rewrites the overlap and a slice of its range.
+    const overlap = await this.#measureTables(
+      (assumedRatio) => !this.#stopped && spareBytes(context.disk()) < assumedRatio * 2 * this.#overlapBytes,
+    )
     const survey = await this.#surveyor.survey(context, isComplete)
     this.#engineBytes = await this.#options.kv.approximateBytes(WHOLE_ENGINE)
-    return { ...survey, context, overlap: await this.#measureTables(context) }
+    return { ...survey, context, overlap }
   }
 
-  async #measureTables(context: SpaceContext): Promise<Overlap> {
+  async #measureTables(isWorthReading: Parameters<MeasureExpansion>[0] = () => false): Promise<Overlap> {
     const { measureOverlap, measureExpansion } = this.#options
+    if (measureExpansion !== undefined) this.#expanded = await measureExpansion(isWorthReading)
     const overlap = (await measureOverlap?.()) ?? (() => 0)
-    const overlapBytes = overlap(WHOLE_ENGINE)
-    // A step rewrites the overlap and a slice of its range.
-    this.#expanded = (await measureExpansion?.(spareBytes(context.disk()) / (2 * overlapBytes))) ?? this.#expanded
-    this.#overlapBytes = overlapBytes
+    this.#overlapBytes = overlap(WHOLE_ENGINE)
     return overlap
   }
 
@@ -253,17 +257,23 @@ export class SpaceReclaimer {
   }
 
   /** Compacts a range, in slices if the disk has no room for all of it. Returns the space that was missing, or 0. */
-  async #compact(round: Round, job: Job): Promise<number> {
+  async #compact(round: Round, job: Job, hasSettled = false): Promise<number> {
     const { kv, clock, flushed, level } = this.#options
     await flushed()
     const reopenings = level?.reopenings
     const storedBytes = this.#expanded(await kv.approximateBytes(job))
-    const bytes = storedBytes + ((await level?.memtableBytes()) ?? 0)
+    const memtableBytes = (await level?.memtableBytes()) ?? 0
+    const bytes = storedBytes + memtableBytes
     // Garbage that a snapshot retains is rewritten too, so the live records are then no bound.
     const isPinned = this.#snapshots.size > 0
     const sliceBytesMin = isPinned ? bytes : Math.min(storedBytes, SLICE_SHARE * this.#overlapBytes)
     const missingAtStart = (await this.#roomFor(round, job, sliceBytesMin, isPinned)).missing
-    if (missingAtStart > 0) return missingAtStart
+    if (missingAtStart > 0) {
+      if (hasSettled || this.#stopped || missingAtStart > 2 * memtableBytes) return missingAtStart
+      // Writing the memtable frees its log, and its table can be much smaller than the bound.
+      await this.settle(round.context)
+      return await this.#compact(round, job, true)
+    }
     const isSliced = !isPinned && (await this.#roomFor(round, job, bytes, isPinned)).missing > 0
     const steps = isSliced ? liveSlices(kv, job, sliceBytesMin - missingAtStart / 2) : [{ ...job, liveBytes: bytes }]
     for await (const step of steps) {
@@ -329,11 +339,13 @@ export class SpaceReclaimer {
   async settle(context = this.#context): Promise<void> {
     const { kv, level } = this.#options
     // The overlap is unknown until the first round.
-    if (level !== undefined && context !== undefined && this.#overlapBytes === 0) await this.#measureTables(context)
+    if (level !== undefined && this.#overlapBytes === 0) await this.#measureTables()
+    const { engineBytes, memtableBytes } = await this.#measureEngine()
     const neededBytes = outputBytes({
       rangeBytes: 0,
       overlapBytes: this.#expanded(LEVEL_0_SHARE * this.#overlapBytes),
-      ...(await this.#measureEngine()),
+      engineBytes: level?.isLevel0Due === true ? engineBytes : engineBytes - memtableBytes,
+      memtableBytes,
     })
     const disk = context?.disk()
     if (disk !== undefined && disk.availableBytes < neededBytes) return

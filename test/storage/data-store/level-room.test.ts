@@ -55,11 +55,33 @@ test('the memtable is written only if the disk has room for it', async (t) => {
   assert((await store.diskBytes(ALL)) > 0)
 })
 
-test('merging the memtable with the tables needs room for both, also before the first survey', async (t) => {
+test('merging the memtable with the tables needs room for both', async (t) => {
   const store = await open(t)
   await put(store, 'a', 8, randomBytes).flush()
   await store.settle()
   await put(store, 'b', 8, randomBytes).flush()
+  assert.match((await store.compact(withFree(12))) ?? '', /needs another/)
+  assert.equal(await store.compact(withFree(20)), undefined)
+})
+
+test('a memtable that compresses well does not block a compaction that fits', async (t) => {
+  const store = await open(t)
+  await put(store, 'a', 8, randomBytes).flush()
+  await store.settle()
+  await put(store, 'b', 8, Buffer.alloc).flush()
+  assert.equal(await store.compact(withFree(12)), undefined)
+})
+
+test('the fourth table of level 0 needs room for its merge, also before the first round', async (t) => {
+  const directory = temporaryDirectory()
+  // Each start writes the previous memtable to level 0.
+  for (const suffix of 'abc') {
+    const earlier = await open(t, 'snappy', directory)
+    await put(earlier, suffix, 2, randomBytes).flush()
+    await earlier.close()
+  }
+  const store = await open(t, 'snappy', directory)
+  await put(store, 'd', 8, randomBytes).flush()
   const before = await store.diskBytes(ALL)
   store.reclaim(withFree(12))
   await store.settle()
@@ -92,9 +114,9 @@ test('tables are measured only if room is short, and those of this process never
   const level = path.join(directory, 'level')
   const [table = assert.fail()] = (await (await Manifest.find(level)).readOn()).values()
   const expansion = new TableExpansion(level)
-  assert.equal((await expansion.measure([table], 100))(table.bytes), 22 * table.bytes)
-  assert.equal(((await expansion.measure([table], 1))(table.bytes) / MiB).toFixed(1), '4.0')
-  assert.equal((await expansion.measure([{ ...table, number: 99 }], 100))(MiB), MiB)
+  assert.equal((await expansion.measure([table], () => false))(table.bytes), 22 * table.bytes)
+  assert.equal(((await expansion.measure([table], () => true))(table.bytes) / MiB).toFixed(1), '4.0')
+  assert.equal((await expansion.measure([{ ...table, number: 99 }], () => false))(MiB), MiB)
 })
 
 test('a small table that compresses well does not inflate the others', () => {

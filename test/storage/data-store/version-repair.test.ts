@@ -7,6 +7,7 @@ import { ClassicLevel } from 'classic-level'
 import { LevelKvStore, markChecked, repairVersions } from '../../../src/storage/engines/level/index.ts'
 import { Manifest } from '../../../src/storage/engines/level/manifest.ts'
 import { encodeRecord, readRecords } from '../../../src/storage/engines/level/record-file.ts'
+import { compressionOf } from './compression.ts'
 import { bytes, openStore, temporaryDirectory, text, withCode } from './support.ts'
 
 const MiB = 1024 * 1024
@@ -139,7 +140,8 @@ test('rewriting a key restores its newest version, and never overrides a concurr
 
 test('a running store reports and repairs a key that is split all the same', { timeout: 60_000 }, async (t) => {
   const directory = temporaryDirectory()
-  const store = await openStore({ kind: 'classic-level', directory, tableBytes: MiB })
+  const compression = await compressionOf(undefined)
+  const store = await openStore({ kind: 'classic-level', directory, tableBytes: MiB, compression })
   const intruder = new ClassicLevel(path.join(directory, 'level'), { multithreading: true })
   t.after(() => intruder.close().then(() => store.close()))
   await intruder.open()
@@ -163,6 +165,11 @@ test('a running store reports and repairs a key that is split all the same', { t
   })
   assert.deepEqual(report, [1, 'compaction'])
   assert.match(intruder.getSync('\x10k')?.trim() ?? '', /new$/)
+
+  await intruder.close()
+  await compression.enableByDefault()
+  const [checked, current] = ['CHECKED', 'CURRENT'].map((name) => readFileSync(path.join(directory, 'level', name)))
+  assert.notDeepEqual(checked, current, 'the next start checks all tables, also after a reopening')
 })
 
 test('split keys are reported once, and again after a reopening, which may have lost their repair', async () => {

@@ -268,8 +268,8 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
     id: 'write the memtable before the first survey',
     area: 'space',
     file: 'src/storage/space/space-reclaimer.ts',
-    before: 'this.#overlapBytes === 0',
-    after: 'this.#overlapBytes < 0',
+    before: '&& this.#overlapBytes === 0',
+    after: '&& this.#overlapBytes < 0',
     breaks: 'no compaction starts without room for its output',
   },
   {

@@ -29,7 +29,7 @@ import { topLevelBytes, transientTableBytes } from './compaction-space.ts'
 import { type Coordinator, LocalCoordinator } from './coordinator.ts'
 import { type BatchHooks, type BatchOwner, LevelBatch, openBatch } from './level-batch.ts'
 import { type Level, LevelHandle } from './level-handle.ts'
-import { LevelReads, readableKeys } from './level-reads.ts'
+import { LevelReads, survivingKeys } from './level-reads.ts'
 import { loadClassicLevel } from './load-binding.ts'
 import type { ReadVerifier } from './read-verifier.ts'
 import { UNDO_FILE_LAYOUT } from './undo/undo-file.ts'
@@ -76,6 +76,8 @@ export interface LevelOptions {
   readonly isTemporary?: boolean
 }
 
+/** LevelDB's `kL0_CompactionTrigger`. */
+const LEVEL_0_TRIGGER = 4
 const SYNCED = { sync: true }
 /** A range that never contains keys. */
 const NO_KEYS = { start: '\x00', end: '\x00\x00' }
@@ -101,7 +103,7 @@ export class LevelKvStore implements KvStore {
     this.#verifier = verifier
     this.#handle = handle
     this.#level = level
-    const countTables = (): number => (handle.isOpen ? Number(level.getProperty('leveldb.num-files-at-level0')) : 0)
+    const countTables = (): number => this.#level0Tables
     // The time to drain level 0 follows its bytes, so a large memtable must not shorten the delay per byte.
     const unitBytes = Math.min(writeBufferBytes, BASE_MEMTABLE_BYTES)
     const throttle = new WriteThrottle(countTables, unitBytes / (remote === undefined ? 1 : BACKGROUND_FACTOR))
@@ -211,10 +213,10 @@ export class LevelKvStore implements KvStore {
   async reopen(markers: EngineRange, steps: (open: () => Promise<void>) => Promise<void>): Promise<void> {
     const workers = [...this.#local.workerHandles]
     try {
-      const before = await readableKeys(this.#level, markers)
+      const before = await survivingKeys(this.#level, markers)
       // LevelDB silently skips a corrupt or missing part of its log.
       const verify = async (): Promise<void> => {
-        if (!isDeepStrictEqual(before, await readableKeys(this.#level, markers)))
+        if (!isDeepStrictEqual(before, await survivingKeys(this.#level, markers)))
           throw new DataStoreError('DAMAGED', "the engine's log has lost writes")
       }
       await Promise.all(workers.map((worker) => worker.suspend()))
@@ -305,6 +307,15 @@ export class LevelKvStore implements KvStore {
     } catch (error) {
       throw engineError(error, 'estimate a size')
     }
+  }
+
+  get #level0Tables(): number {
+    return this.#handle.isOpen ? Number(this.#level.getProperty('leveldb.num-files-at-level0')) : 0
+  }
+
+  /** Whether one more table starts a compaction of level 0. */
+  get isLevel0Due(): boolean {
+    return this.#level0Tables + 1 >= LEVEL_0_TRIGGER
   }
 
   /** The most that `settle` writes, before any compaction that it starts. */

@@ -145,7 +145,7 @@ export class LevelReads {
  * A seek decodes a block in each level, even one outside the range. LevelDB skips it if that fails, and the binding then
  * rejects the read that ends the iterator. Reading one key at a time loses none with that read.
  */
-export async function readableKeys(level: Level, { start, end }: EngineRange): Promise<EngineKey[]> {
+export async function survivingKeys(level: Level, { start, end }: EngineRange): Promise<EngineKey[]> {
   const iterator = level.keys({ gte: start, lt: end })
   const keys: EngineKey[] = []
   try {

@@ -101,6 +101,10 @@ export class Manifest {
     return changed
   }
 
+  get hasSplitKeys(): boolean {
+    return this.#splitKeys.length > 0
+  }
+
   /** Returns the keys that a compaction has split across two tables since the previous call, or all after `follow`. */
   takeSplitKeys(): EngineKey[] {
     const keys = this.#splitKeys.slice(this.#takenSplitKeys)

@@ -63,7 +63,8 @@ export class Reopener {
           // LevelDB does not sync the new CURRENT.
           await syncDirectoryAsync(directory)
         })
-        await markChecked(directory)
+        // The new MANIFEST does not show earlier split keys, and the process may end before their repair.
+        if (!scrubber.hasSplitKeys) await markChecked(directory)
       })
     } catch (error) {
       if (existsSync(directory)) throw error

@@ -4,14 +4,11 @@
  */
 import { promises as fs } from 'node:fs'
 import path from 'node:path'
-import type { Expansion } from '../../space/space-policy.ts'
+import type { Expansion, MeasureExpansion } from '../../space/space-policy.ts'
 import { contentBytesOf, EXPANSION_MAX } from './block.ts'
 import { type LiveTable, nameOf } from './manifest.ts'
 import { checkTable } from './table-check.ts'
 import type { IndexEntry, TableIndex } from './table-index.ts'
-
-/** Limits one call, because closing the store waits for it. */
-const READ_BYTES_MAX = 1024 * 1024 * 1024
 
 export class TableExpansion {
   readonly #directory: string
@@ -22,18 +19,16 @@ export class TableExpansion {
     this.#directory = directory
   }
 
-  /** `toleratedRatio` is the growth for which the disk has room. No table is read if none can exceed it. */
-  async measure(tables: readonly LiveTable[], toleratedRatio: number): Promise<Expansion> {
+  /** See `MeasureExpansion`. */
+  async measure(tables: readonly LiveTable[], isWorthReading: Parameters<MeasureExpansion>[0]): Promise<Expansion> {
     // The list is also empty if the MANIFEST could not be read.
     if (tables.length === 0) return expansionOf([])
     this.#ratios ??= new Map(tables.map(({ number }) => [number, undefined]))
     const ratios = this.#ratios
     const older = tables.filter(({ number }) => ratios.has(number))
-    let budgetBytes = toleratedRatio < EXPANSION_MAX ? READ_BYTES_MAX : 0
     for (const table of older) {
-      if (budgetBytes <= 0 || ratios.get(table.number) !== undefined) continue
-      budgetBytes -= table.bytes
-      // A compaction may have deleted the table. The scrubber reports any other failure.
+      if (ratios.get(table.number) !== undefined || !isWorthReading(EXPANSION_MAX)) continue
+      // A failed read is repeated in the next call. The scrubber reports corruption.
       ratios.set(table.number, await this.#readRatio(table).catch(() => undefined))
     }
     return expansionOf(older.map(({ number, bytes }) => ({ bytes, ratio: ratios.get(number) ?? EXPANSION_MAX })))
@@ -46,7 +41,10 @@ export class TableExpansion {
       blocks = index.entries()
       return []
     }
-    if ((await checkTable(file, table, { select, skipsFilter: true }))?.length !== 0) return EXPANSION_MAX
+    const defects = await checkTable(file, table, { select, skipsFilter: true })
+    // A compaction has already expanded it.
+    if (defects === undefined) return 1
+    if (defects.length > 0) return EXPANSION_MAX
     const bytes = await fs.readFile(file)
     return 1 + blocks.reduce((sum, { handle }) => sum + contentBytesOf(bytes, handle) - handle.bytes, 0) / table.bytes
   }

@@ -94,6 +94,11 @@ export class TableScrubber implements Scrubber {
     return this.#excisions
   }
 
+  /** Whether a compaction has split a key since the start. */
+  get hasSplitKeys(): boolean {
+    return this.#manifest?.hasSplitKeys === true
+  }
+
   /** Returns the previous list if the MANIFEST is unreadable, which scrubbing reports. */
   async listTables(): Promise<LiveTable[]> {
     return [...(await this.#readTables().catch(() => this.#tables)).values()]
