@@ -54,7 +54,7 @@ class Records {
 }
 
 const ALL = { start: '', end: undefined }
-const markOf = (version: number) => ({ version, sequence: 0, writtenBytes: 0, deletedBytes: 0 })
+const markOf = (version: number) => ({ version, sequence: 0, writtenBytes: 0, deletedBytes: 0, unflushedBytes: 0 })
 const sample = (records: Records) => sampleRange(records, ALL, { sizeOf: ({ value }) => value.length })
 
 test('a small range is counted exactly, and ten million keys are sampled', async () => {

@@ -8,7 +8,6 @@ import { engineRange } from '../layout.ts'
 import type { RangeLedger } from '../space/range-ledger.ts'
 import type { KeyCounts } from './key-counts.ts'
 import { type Count, combinedKeys, type Mark, RecordCounter } from './record-counter.ts'
-import { SAMPLE_COST_BYTES_MAX } from './sample-range.ts'
 
 /** A smaller range is soon counted. */
 const SAMPLED_BYTES_MIN = 4 * 1024 * 1024
@@ -52,6 +51,7 @@ export class RangeSizer {
       sequence: ++this.#sequence,
       writtenBytes,
       deletedBytes,
+      unflushedBytes: pending.bytes,
     }
     const { whole, partial } = await this.counter.advance(range, itemsMax, now)
     if (whole?.mark.version === version) return { bytes: whole.bytes, keys: whole.keys, isSettled: true }
@@ -63,10 +63,7 @@ export class RangeSizer {
     const since = whole && changesSince(whole.mark, now)
     const knownBytes = since === undefined ? Math.max(diskBytes, liveBytes ?? 0) : 0
     const boundBytes = Math.max(knownBytes, counted.bytes + (since?.writtenBytes ?? writtenBytes))
-    // Unlike a count, a sample reads the unflushed writes within its budget, so their flush must not add them again.
-    const sampled = { ...now, writtenBytes: writtenBytes + Math.min(pending.bytes, SAMPLE_COST_BYTES_MAX) }
-    const sample =
-      boundBytes < SAMPLED_BYTES_MIN ? undefined : await keyCounts.estimate(range, sampled, diskBytes, signal)
+    const sample = boundBytes < SAMPLED_BYTES_MIN ? undefined : await keyCounts.estimate(range, now, diskBytes, signal)
     if (sample === undefined) {
       const bytes = Math.max(counted.bytes, knownBytes)
       return { bytes, keys: counted.bytes === 0 ? 0 : (counted.keys * bytes) / counted.bytes, isSettled: false }
@@ -77,7 +74,9 @@ export class RangeSizer {
     // The size on disk also changes when a memtable is written or garbage is compacted.
     const changes = changesSince(sample.mark, now)
     const bytesMin = Math.max(0, sample.bytes - changes.deletedBytes)
-    const bytesMax = Math.max(0, sample.bytes - changes.deletedBytes + changes.writtenBytes)
+    // Unlike a count, a sample reads unflushed writes, so their flush must not add them again.
+    const addedBytes = Math.max(0, changes.writtenBytes - Math.min(sample.mark.unflushedBytes, sample.bytes))
+    const bytesMax = Math.max(0, sample.bytes - changes.deletedBytes + addedBytes)
     const bytes = Math.min(bytesMax, Math.max(bytesMin, sample.bytes * sample.growth))
     const keys = sample.bytes === 0 ? 0 : (sample.keys * bytes) / sample.bytes
     return {

@@ -32,6 +32,7 @@ export interface Mark {
   /** The running totals of the range's ledger. */
   readonly writtenBytes: number
   readonly deletedBytes: number
+  readonly unflushedBytes: number
 }
 
 export interface CountProgress {

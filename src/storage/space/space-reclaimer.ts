@@ -43,7 +43,7 @@ const STOPPING = 'the store is stopping'
 export interface SpaceReclaimerOptions {
   readonly kv: KvStore & RawReader
   /** The same engine, if it is LevelDB. */
-  readonly level?: Pick<LevelKvStore, 'undoLog' | 'reopenings' | 'memtableBytes' | 'isLevel0Due'> | undefined
+  readonly level?: Pick<LevelKvStore, 'undoLog' | 'reopenings' | 'memtableBytes' | 'mayTriggerCompaction'> | undefined
   readonly clock: Clock
   readonly ledger: RangeLedger
   readonly pruner: ExpiryPruner
@@ -271,7 +271,10 @@ export class SpaceReclaimer {
     if (missingAtStart > 0) {
       if (hasSettled || this.#stopped || missingAtStart > 2 * memtableBytes) return missingAtStart
       // Writing the memtable frees its log, and its table can be much smaller than the bound.
+      const output = await this.#settleOutput()
+      if (missingBytes(round.context.disk(), output, level?.undoLog.hasSnapshots === true) > 0) return missingAtStart
       await this.settle(round.context)
+      this.#staleUntilMs = clock.nowMs() + MEASUREMENT_MS
       return await this.#compact(round, job, true)
     }
     const isSliced = !isPinned && (await this.#roomFor(round, job, bytes, isPinned)).missing > 0
@@ -337,20 +340,25 @@ export class SpaceReclaimer {
 
   /** Makes the engine write its memtable, unless the disk has no room for the compaction that this can start. */
   async settle(context = this.#context): Promise<void> {
-    const { kv, level } = this.#options
+    const { kv } = this.#options
+    const output = await this.#settleOutput()
+    const disk = context?.disk()
+    if (disk !== undefined && disk.availableBytes < output) return
+    await kv.settle()
+    this.#settledBytes = await kv.approximateBytes(WHOLE_ENGINE)
+  }
+
+  async #settleOutput(): Promise<number> {
+    const { level } = this.#options
     // The overlap is unknown until the first round.
     if (level !== undefined && this.#overlapBytes === 0) await this.#measureTables()
     const { engineBytes, memtableBytes } = await this.#measureEngine()
-    const neededBytes = outputBytes({
+    return outputBytes({
       rangeBytes: 0,
       overlapBytes: this.#expanded(LEVEL_0_SHARE * this.#overlapBytes),
-      engineBytes: level?.isLevel0Due === true ? engineBytes : engineBytes - memtableBytes,
+      engineBytes: level?.mayTriggerCompaction(memtableBytes) === true ? engineBytes : engineBytes - memtableBytes,
       memtableBytes,
     })
-    const disk = context?.disk()
-    if (disk !== undefined && disk.availableBytes < neededBytes) return
-    await kv.settle()
-    this.#settledBytes = await kv.approximateBytes(WHOLE_ENGINE)
   }
 }
 

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import path from 'node:path'
 import { type TestContext, test } from 'node:test'
+import type { Clock } from '../../../src/base/index.ts'
 import { Manifest } from '../../../src/storage/engines/level/manifest.ts'
 import { expansionOf, TableExpansion } from '../../../src/storage/engines/level/table-expansion.ts'
 import {
@@ -22,8 +23,9 @@ const VALUE_BYTES = 16 * 1024
 async function open(t: TestContext, setting: Compression = 'snappy', directory = temporaryDirectory()) {
   const compression = await TableCompression.open({ isCompressed: true, markCompressed: async () => {} }, setting)
   const engine = { kind: 'classic-level', directory, compression } as const
-  // Time stands still, so the sampler's rate allows no further samples once it is used up.
-  const clock = { ...testClock, nowMs: () => 0 }
+  // Time stands still, so the sampler's rate allows no further samples once it is used up. The disk's figures are
+  // constant, so the waits for new ones are shortened.
+  const clock: Clock = { ...testClock, nowMs: () => 0, after: (delayMs, run) => testClock.after(delayMs / 10, run) }
   const store = await openDataStore({ engine, overlayBytes: 64 * MiB, clock, onFatal: assert.ifError })
   t.after(() => store.close())
   return store
@@ -62,6 +64,16 @@ test('merging the memtable with the tables needs room for both', async (t) => {
   await put(store, 'b', 8, randomBytes).flush()
   assert.match((await store.compact(withFree(12))) ?? '', /needs another/)
   assert.equal(await store.compact(withFree(20)), undefined)
+})
+
+test('a refused compaction writes no memtable that would overflow level 1', async (t) => {
+  const store = await open(t)
+  await put(store, 'a', 11, randomBytes).flush()
+  await store.settle()
+  await put(store, 'b', 11, randomBytes).flush()
+  const before = await store.diskBytes(ALL)
+  assert.match((await store.compact(withFree(15))) ?? '', /needs another/)
+  assert.equal(await store.diskBytes(ALL), before)
 })
 
 test('a memtable that compresses well does not block a compaction that fits', async (t) => {

@@ -25,7 +25,7 @@ import type {
 } from '../../kv-store.ts'
 import { engineError } from '../engine-error.ts'
 import { readAll } from '../read-all.ts'
-import { topLevelBytes, transientTableBytes } from './compaction-space.ts'
+import { level0Tables, mayOverflow, topLevelBytes, transientTableBytes } from './compaction-space.ts'
 import { type Coordinator, LocalCoordinator } from './coordinator.ts'
 import { type BatchHooks, type BatchOwner, LevelBatch, openBatch } from './level-batch.ts'
 import { type Level, LevelHandle } from './level-handle.ts'
@@ -76,8 +76,6 @@ export interface LevelOptions {
   readonly isTemporary?: boolean
 }
 
-/** LevelDB's `kL0_CompactionTrigger`. */
-const LEVEL_0_TRIGGER = 4
 const SYNCED = { sync: true }
 /** A range that never contains keys. */
 const NO_KEYS = { start: '\x00', end: '\x00\x00' }
@@ -103,7 +101,7 @@ export class LevelKvStore implements KvStore {
     this.#verifier = verifier
     this.#handle = handle
     this.#level = level
-    const countTables = (): number => this.#level0Tables
+    const countTables = (): number => (handle.isOpen ? level0Tables(level) : 0)
     // The time to drain level 0 follows its bytes, so a large memtable must not shorten the delay per byte.
     const unitBytes = Math.min(writeBufferBytes, BASE_MEMTABLE_BYTES)
     const throttle = new WriteThrottle(countTables, unitBytes / (remote === undefined ? 1 : BACKGROUND_FACTOR))
@@ -309,13 +307,9 @@ export class LevelKvStore implements KvStore {
     }
   }
 
-  get #level0Tables(): number {
-    return this.#handle.isOpen ? Number(this.#level.getProperty('leveldb.num-files-at-level0')) : 0
-  }
-
-  /** Whether one more table starts a compaction of level 0. */
-  get isLevel0Due(): boolean {
-    return this.#level0Tables + 1 >= LEVEL_0_TRIGGER
+  /** Whether writing a memtable of this size can start a compaction. */
+  mayTriggerCompaction(memtableBytes: number): boolean {
+    return !this.#handle.isOpen || mayOverflow(this.#level, memtableBytes)
   }
 
   /** The most that `settle` writes, before any compaction that it starts. */
