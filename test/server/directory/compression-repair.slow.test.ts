@@ -8,8 +8,7 @@ import { poll } from '../../../tools/dev/cluster/poll.ts'
 import { blockWith, makeUndecodable } from '../../storage/data-store/compression.ts'
 import { newCluster } from './support.ts'
 
-/** Covers the placement driver's cooldown, if it adds the replica again before the store has deleted the corrupt one. */
-const WAIT_MS = 120_000
+const WAIT_MS = 60_000
 const valueFor = (key: string): string => `value of ${key};`.padEnd(1_000)
 
 test('a store whose compaction meets a corrupt block keeps running, and rebuilds its replica', async (t) => {

@@ -6,6 +6,7 @@ import path from 'node:path'
 import { createInterface } from 'node:readline'
 import type { TestContext } from 'node:test'
 import { openStore, type StartStoreOptions, startStore } from '../../../src/index.ts'
+import { poll } from '../../../tools/dev/cluster/poll.ts'
 import { freePort } from '../../../tools/dev/cluster/ports.ts'
 import { temporaryDirectory } from '../../storage/data-store/support.ts'
 import { program } from '../../support/places.ts'
@@ -57,10 +58,16 @@ export async function newCluster(t: TestContext, members: readonly string[]) {
       logger: { log: () => {} },
     })
     running.push(store)
-    /** Starts a compaction, unless one is running. */
+    const compactionState = async (method: string): Promise<string> => {
+      const response = await store.fetch(new Request(`http://localhost/admin/stores/${id}/compact`, { method }))
+      const body = await response.text()
+      assert(response.ok, body)
+      return JSON.parse(body).state
+    }
+    /** Waits for the end of the compaction, so that it replaces no table that the test has chosen. */
     const compact = async (): Promise<void> => {
-      const response = await store.fetch(new Request(`http://localhost/admin/stores/${id}/compact`, { method: 'POST' }))
-      assert(response.ok, await response.text())
+      assert.equal(await compactionState('POST'), 'running')
+      await poll('the compaction ends', 60_000, async () => (await compactionState('GET')) !== 'running')
     }
     return { store, dir, compact }
   }
