@@ -8,6 +8,7 @@ import { engineRange } from '../layout.ts'
 import type { RangeLedger } from '../space/range-ledger.ts'
 import type { KeyCounts } from './key-counts.ts'
 import { type Count, combinedKeys, type Mark, RecordCounter } from './record-counter.ts'
+import { SAMPLE_COST_BYTES_MAX } from './sample-range.ts'
 
 /** A smaller range is soon counted. */
 const SAMPLED_BYTES_MIN = 4 * 1024 * 1024
@@ -75,7 +76,8 @@ export class RangeSizer {
     const changes = changesSince(sample.mark, now)
     const bytesMin = Math.max(0, sample.bytes - changes.deletedBytes)
     // Unlike a count, a sample reads unflushed writes, so their flush must not add them again.
-    const addedBytes = Math.max(0, changes.writtenBytes - Math.min(sample.mark.unflushedBytes, sample.bytes))
+    const sampledBytes = Math.min(sample.mark.unflushedBytes, sample.bytes, SAMPLE_COST_BYTES_MAX)
+    const addedBytes = Math.max(0, changes.writtenBytes - sampledBytes)
     const bytesMax = Math.max(0, sample.bytes - changes.deletedBytes + addedBytes)
     const bytes = Math.min(bytesMax, Math.max(bytesMin, sample.bytes * sample.growth))
     const keys = sample.bytes === 0 ? 0 : (sample.keys * bytes) / sample.bytes

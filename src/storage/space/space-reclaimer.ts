@@ -63,6 +63,8 @@ interface Round extends Survey {
   readonly overlap: Overlap
   /** A bound of the engine's live data, read on demand. */
   liveBytes?: number
+  /** Whether the memtable has been written to make room. Each attempt waits for the disk's next measurement. */
+  hasSettled?: boolean
 }
 
 interface Job extends EngineRange {
@@ -257,7 +259,7 @@ export class SpaceReclaimer {
   }
 
   /** Compacts a range, in slices if the disk has no room for all of it. Returns the space that was missing, or 0. */
-  async #compact(round: Round, job: Job, hasSettled = false): Promise<number> {
+  async #compact(round: Round, job: Job): Promise<number> {
     const { kv, clock, flushed, level } = this.#options
     await flushed()
     const reopenings = level?.reopenings
@@ -269,13 +271,14 @@ export class SpaceReclaimer {
     const sliceBytesMin = isPinned ? bytes : Math.min(storedBytes, SLICE_SHARE * this.#overlapBytes)
     const missingAtStart = (await this.#roomFor(round, job, sliceBytesMin, isPinned)).missing
     if (missingAtStart > 0) {
-      if (hasSettled || this.#stopped || missingAtStart > 2 * memtableBytes) return missingAtStart
+      if (round.hasSettled === true || this.#stopped || missingAtStart > 2 * memtableBytes) return missingAtStart
       // Writing the memtable frees its log, and its table can be much smaller than the bound.
       const output = await this.#settleOutput()
       if (missingBytes(round.context.disk(), output, level?.undoLog.hasSnapshots === true) > 0) return missingAtStart
+      round.hasSettled = true
       await this.settle(round.context)
       this.#staleUntilMs = clock.nowMs() + MEASUREMENT_MS
-      return await this.#compact(round, job, true)
+      return await this.#compact(round, job)
     }
     const isSliced = !isPinned && (await this.#roomFor(round, job, bytes, isPinned)).missing > 0
     const steps = isSliced ? liveSlices(kv, job, sliceBytesMin - missingAtStart / 2) : [{ ...job, liveBytes: bytes }]

@@ -151,6 +151,14 @@ test('writes that were sampled before their flush count once', async (t) => {
   assert.deepEqual([await sizeMiB('', middle), await sizeMiB(middle)], [20, 20])
 })
 
+test("unflushed writes beyond a sample's budget count at their flush", async (t) => {
+  const store = put(await open(t), 'a', 60, Buffer.alloc)
+  await store.scanSize(ALL, 1, 1)
+  await store.flush()
+  await store.settle()
+  assert.equal(Math.round((await store.scanSize(ALL, 1, 1)).bytes / MiB), 60)
+})
+
 test('the start-up check covers the tables of four memtables', async (t) => {
   const engine = { kind: 'classic-level', directory: temporaryDirectory(), writeBufferBytes: 24 * MiB } as const
   const options = { engine, overlayBytes: 64 * MiB, clock: testClock, onFatal: assert.ifError }
