@@ -39,6 +39,11 @@ describe("the console's overview", { skip: CHROMIUM === undefined ? CHROMIUM_ABS
       await operate(shard.id, 'split', { key })
       await story.cluster().http('s1', { method: 'PUT', path: `/kv/${encodeURI(key)}`, body: 'x'.repeat(1000) })
     }
+    // A tile's width follows its shard's size, and a narrow one hides its label.
+    await poll('every size has been reported', OPERATOR_MS_MAX, async () => {
+      const shards = await story.cluster().dataShards()
+      return shards.filter(({ bytes }) => (bytes ?? 0) >= 1000).length === BOUNDS.length
+    })
     await story.visit(story.viewer(), '')
     await page.locator('.pieces a').nth(BOUNDS.length).waitFor()
     assert.deepEqual(
