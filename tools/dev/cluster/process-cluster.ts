@@ -54,6 +54,7 @@ export interface ShardView {
   readonly leader: string | null
   readonly term: number
   readonly commitIndex: number
+  readonly bytes?: number | null
   readonly replicas: readonly { readonly store: string; readonly matchIndex: number | null }[]
 }
 
