@@ -22,7 +22,7 @@ export interface PlacementDefaults {
   readonly operatorsPerStore: number
   /** The Raft snapshot rate limit per store and direction. */
   readonly snapshotBytesPerSecond: number
-  /** The floor of that rate during a repair or decommission. */
+  /** The floor of that rate during a repair or decommission. Balancing has a lower one. */
   readonly repairBytesPerSecond: number
   /** How often each shard's replicas are compared, or 0 for never. */
   readonly consistencyIntervalMs: number

@@ -97,12 +97,18 @@ test('a rebalance whose first move awaits a comparison is listed', () => {
   assert.deepEqual([movement?.kind, movement?.limit?.code], ['rebalance', 'comparison'])
 })
 
-test('a repair at the repair rate names that setting, but only on a store that serves requests', () => {
-  /** The limit of a repair that copies 30 MiB in 10 s. */
-  const limitOf = (readsPerSecond: number, repairMiB: number, snapshotMiB = 512): string => {
+test('a movement at its floor names the repair rate, but only on a store that serves requests', () => {
+  /** The limit of a movement that copies 30 MiB in 10 s. */
+  const limitOf = (
+    readsPerSecond: number,
+    repairMiB: number,
+    snapshotMiB = 512,
+    kind: 'repair' | 'rebalance' = 'repair',
+  ): string => {
     const down = stores(4, (i) => (i === 2 ? { liveness: 'down' } : {}))
     const model = modelCluster(down, [{ on: 's1 s2 s3', statistics: { readsPerSecond } }])
-    const plan = planned(model, 'repair')[0] ?? assert.fail()
+    const repair = planned(model, 'repair')[0] ?? assert.fail()
+    const plan = kind === 'repair' ? repair : { ...repair, scheduler: 'balance-replicas' as const }
     model.index.begin(plan)
     const record = (fields: Partial<OperatorRecord>) => ({ plan, ...fields }) as OperatorRecord
     const tracker = new Movements()
@@ -110,13 +116,15 @@ test('a repair at the repair rate names that setting, but only on a store that s
     const running = new Map([[2, record({ state: 'running', createdMs: 10_000 })]])
     const rates = { repairBytesPerSecond: repairMiB * MiB, snapshotBytesPerSecond: snapshotMiB * MiB }
     const inputs = { map: EMPTY_MAP, running, index: model.index, paused: new Set<SchedulerName>(), wallMs: 12_000 }
-    const { code, message } = tracker.describe({ kind: 'repair' }, { ...inputs, ...rates }).limit ?? assert.fail()
+    const { code, message } = tracker.describe({ kind }, { ...inputs, ...rates }).limit ?? assert.fail()
     return /placement\.limits\.(\w+)/.exec(message)?.[1] ?? code
   }
   assert.deepEqual(
     [limitOf(500, 3), limitOf(500, 3, 3), limitOf(0, 3), limitOf(500, 32), limitOf(500, 1), limitOf(500, 0)],
     ['repairBytesPerSecond', 'snapshotBytesPerSecond', 'copying', 'copying', 'copying', 'copying'],
   )
+  const balancing = [6, 3].map((repairMiB) => limitOf(500, repairMiB, 512, 'rebalance'))
+  assert.deepEqual(balancing, ['repairBytesPerSecond', 'copying'])
 })
 
 test('the rate holds between slow copies, falls when they stall, follows a change and ends after a pause', () => {

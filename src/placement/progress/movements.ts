@@ -31,7 +31,7 @@ const HISTORY_MS = 75_000
 const SMALL_REPLICA_BYTES = 64 * 1024
 /** A store counts as throttled from this fraction of the rate limit, because a move also has steps that send nothing. */
 const THROTTLED_RATIO = 0.6
-/** A store that exceeds the repair rate by more than this factor is not being held at it. */
+/** A store that exceeds the floor by more than this factor is not being held at it. */
 const ABOVE_FLOOR_RATIO = 1.25
 /** Stores do not pace bulk work below this load. */
 const LOADED_OPS_PER_SECOND = 10
@@ -142,7 +142,7 @@ export class Movements {
       rate === undefined || isSmall(rate) ? (wallMs - busySinceMs) / 1000 : copyingBytes / rate.bytesPerSecond
     const stall = unreachableLimit(copies, index)
     const flows = flowsOf(copies, copySeconds, index)
-    const floor = subject.kind === 'rebalance' || rate === undefined ? null : repairRateLimit(flows, inputs)
+    const floor = rate === undefined ? null : floorLimit(flows, subject.kind === 'rebalance', inputs)
     const isPredictable = rate !== undefined && stall === null && backlog.obstacle === undefined
     return {
       ...subject,
@@ -183,7 +183,11 @@ export function snapshotFloor(
     if (copies.some(({ key }) => key !== 'rebalance')) return Math.round(repairBytesPerSecond)
     isBalancing ||= copies.length > 0
   }
-  return isBalancing ? Math.round(Math.min(repairBytesPerSecond / 2, BALANCING_FLOOR_MAX)) : undefined
+  return isBalancing ? balancingFloor(repairBytesPerSecond) : undefined
+}
+
+function balancingFloor(repairBytesPerSecond: number): number {
+  return Math.round(Math.min(repairBytesPerSecond / 2, BALANCING_FLOOR_MAX))
 }
 
 /**
@@ -248,15 +252,24 @@ function bandwidthLimit(flows: readonly Flow[], { snapshotBytesPerSecond }: Move
   return { code: 'bandwidth', message: `store ${flow.store} ${flow.verb} at placement.limits.snapshotBytesPerSecond` }
 }
 
-/** Finds a store that its requests hold at the repair rate. An idle store is not paced, whatever its rate. */
-function repairRateLimit(flows: readonly Flow[], { repairBytesPerSecond, index }: MovementInputs): Movement['limit'] {
+/** Finds a store that its requests hold at the floor. An idle store is not paced, whatever its rate. */
+function floorLimit(
+  flows: readonly Flow[],
+  isBalancing: boolean,
+  { repairBytesPerSecond, index }: MovementInputs,
+): Movement['limit'] {
+  const floor = isBalancing ? balancingFloor(repairBytesPerSecond) : repairBytesPerSecond
   const flow = flows.find(({ store, bytesPerSecond }) => {
-    const ratio = bytesPerSecond / repairBytesPerSecond
+    const ratio = bytesPerSecond / floor
     const isLoaded = (index.store(store)?.planned.ops ?? 0) >= LOADED_OPS_PER_SECOND
     return isLoaded && ratio >= THROTTLED_RATIO && ratio <= ABOVE_FLOOR_RATIO
   })
   if (flow === undefined) return null
-  const message = `store ${flow.store} ${flow.verb} at placement.limits.repairBytesPerSecond while it serves requests`
+  const rate =
+    floor === BALANCING_FLOOR_MAX && isBalancing
+      ? 'the highest floor of balancing'
+      : `${isBalancing ? 'half of ' : ''}placement.limits.repairBytesPerSecond`
+  const message = `store ${flow.store} ${flow.verb} at ${rate} while it serves requests`
   return { code: 'bandwidth', message }
 }
 
