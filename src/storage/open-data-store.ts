@@ -14,6 +14,7 @@ import {
   LevelKvStore,
   type LevelOptions,
   markChecked,
+  memtableMergeBytes,
   Reopener,
   repairVersions,
   TableExpansion,
@@ -93,6 +94,7 @@ interface EngineLocation {
   readonly staging: Staging
   /** See `SpaceReclaimerOptions`. */
   readonly measureOverlap?: () => Promise<Overlap>
+  readonly measureMerge?: (memtableBytes: number) => Promise<number>
   readonly measureExpansion?: MeasureExpansion | undefined
   /** Whether there is nothing to open yet. */
   readonly isEmpty: () => Promise<boolean>
@@ -138,6 +140,7 @@ export async function openDataStore(options: DataStoreOptions): Promise<DataStor
     corruption: location.corruption,
     staging: location.staging,
     measureOverlap: location.measureOverlap,
+    measureMerge: location.measureMerge,
     measureExpansion: location.measureExpansion,
     runner: location.runnerOn(recovered.kv),
     overlayBytesMax: overlayLimit(options),
@@ -260,6 +263,7 @@ function levelLocation(
     scrubber,
     staging: new FileStaging(files.snapshots),
     measureOverlap: async () => tableOverlap(await scrubber.listTables(), tableBytes, writeBufferBytes),
+    measureMerge: async (memtableBytes) => memtableMergeBytes(await scrubber.listTables(), memtableBytes),
     measureExpansion:
       expansion && (async (isWorthReading) => await expansion.measure(await scrubber.listTables(), isWorthReading)),
     isEmpty: async () => !(await hasEngine(database.directory)),

@@ -68,6 +68,7 @@ export interface OverlayDataStoreParts extends StoredGroupsParts {
   readonly overlayBytesMax: number
   readonly runKeysMin: number | undefined
   readonly measureOverlap: (() => Promise<Overlap>) | undefined
+  readonly measureMerge: SpaceReclaimerOptions['measureMerge']
   readonly measureExpansion: SpaceReclaimerOptions['measureExpansion']
   readonly clock: Clock
   readonly pause: Pause

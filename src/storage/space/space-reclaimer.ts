@@ -36,19 +36,21 @@ const STUCK_PAUSE_RATIO = 10
 const MEASUREMENT_MS = 1_200
 /** The live data of the smallest step, as a share of the overlap. */
 const SLICE_SHARE = 0.1
-/** Flushing the memtable can start a compaction of level 0, which takes about this share of the overlap. */
-const LEVEL_0_SHARE = 0.75
+/** The share of the overlap that writing the memtable leaves free for the engine's own compactions. */
+const BACKGROUND_SHARE = 0.75
 const STOPPING = 'the store is stopping'
 
 export interface SpaceReclaimerOptions {
   readonly kv: KvStore & RawReader
   /** The same engine, if it is LevelDB. */
-  readonly level?: Pick<LevelKvStore, 'undoLog' | 'reopenings' | 'memtableBytes' | 'mayTriggerCompaction'> | undefined
+  readonly level?: Pick<LevelKvStore, 'undoLog' | 'reopenings' | 'memtableBytes'> | undefined
   readonly clock: Clock
   readonly ledger: RangeLedger
   readonly pruner: ExpiryPruner
   /** Undefined if the engine leaves no garbage. */
   readonly measureOverlap: (() => Promise<Overlap>) | undefined
+  /** Returns the largest merge that writing a memtable of this size can start, or 0. */
+  readonly measureMerge?: ((memtableBytes: number) => Promise<number>) | undefined
   /** Defined if compactions write compressed tables uncompressed, so that their output exceeds their input. */
   readonly measureExpansion?: MeasureExpansion | undefined
   /** Resolves when the flush that is running, if any, has reached the engine. */
@@ -352,14 +354,15 @@ export class SpaceReclaimer {
   }
 
   async #settleOutput(): Promise<number> {
-    const { level } = this.#options
+    const { level, measureMerge } = this.#options
     // The overlap is unknown until the first round.
     if (level !== undefined && this.#overlapBytes === 0) await this.#measureTables()
     const { engineBytes, memtableBytes } = await this.#measureEngine()
+    const mergeBytes = (await measureMerge?.(memtableBytes)) ?? 0
     return outputBytes({
       rangeBytes: 0,
-      overlapBytes: this.#expanded(LEVEL_0_SHARE * this.#overlapBytes),
-      engineBytes: level?.mayTriggerCompaction(memtableBytes) === true ? engineBytes : engineBytes - memtableBytes,
+      overlapBytes: this.#expanded(Math.max(mergeBytes, BACKGROUND_SHARE * this.#overlapBytes)),
+      engineBytes: mergeBytes > 0 ? engineBytes : engineBytes - memtableBytes,
       memtableBytes,
     })
   }

@@ -1,6 +1,7 @@
 /** The memtable and compression in LevelDB's checks for free space, its size estimates and its start-up check. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
+import { promises as fs } from 'node:fs'
 import path from 'node:path'
 import { type TestContext, test } from 'node:test'
 import type { Clock } from '../../../src/base/index.ts'
@@ -20,9 +21,19 @@ const MiB = 1024 * 1024
 const ALL = { start: '', end: undefined }
 const VALUE_BYTES = 16 * 1024
 
-async function open(t: TestContext, setting: Compression = 'snappy', directory = temporaryDirectory()) {
+async function open(
+  t: TestContext,
+  setting: Compression = 'snappy',
+  directory = temporaryDirectory(),
+  tableBytes?: number,
+) {
   const compression = await TableCompression.open({ isCompressed: true, markCompressed: async () => {} }, setting)
-  const engine = { kind: 'classic-level', directory, compression } as const
+  const engine = {
+    kind: 'classic-level',
+    directory,
+    compression,
+    ...(tableBytes && { tableBytes, writeBufferBytes: 16 * MiB }),
+  } as const
   // Time stands still, so the sampler's rate allows no further samples once it is used up. The disk's figures are
   // constant, so the waits for new ones are shortened.
   const clock: Clock = { ...testClock, nowMs: () => 0, after: (delayMs, run) => testClock.after(delayMs / 10, run) }
@@ -102,6 +113,23 @@ test('the fourth table of level 0 needs room for its merge, also before the firs
   assert.equal(await store.compact(withFree(20)), undefined)
 })
 
+test('the merge of level 0 needs its whole size if that exceeds the usual overlap', async (t) => {
+  const directory = temporaryDirectory()
+  for (const suffix of 'abc') {
+    const earlier = await open(t, 'snappy', directory, MiB)
+    await put(earlier, suffix, 10, randomBytes).flush()
+    await earlier.close()
+  }
+  const store = await open(t, 'snappy', directory, MiB)
+  await put(store, 'd', 10, randomBytes).flush()
+  const before = await store.diskBytes(ALL)
+  assert.match((await store.compact(withFree(39))) ?? '', /needs another/)
+  assert.equal(await store.diskBytes(ALL), before)
+  store.reclaim(withFree(43))
+  await store.settle()
+  assert((await store.diskBytes(ALL)) > before)
+})
+
 test('after a return to uncompressed tables, a compaction needs room for their size, and no more', async (t) => {
   const directory = temporaryDirectory()
   const compressed = await open(t, 'snappy', directory)
@@ -129,6 +157,30 @@ test('tables are measured only if room is short, and those of this process never
   assert.equal((await expansion.measure([table], () => false))(table.bytes), 22 * table.bytes)
   assert.equal(((await expansion.measure([table], () => true))(table.bytes) / MiB).toFixed(1), '4.0')
   assert.equal((await expansion.measure([{ ...table, number: 99 }], () => false))(MiB), MiB)
+})
+
+test('only the start of a table is read if it was written without compression', async (t) => {
+  const readFile = t.mock.method(fs, 'readFile')
+  for (const [setting, valueBytes, reads] of [
+    ['none', 500, 0],
+    ['snappy', 500, 1],
+    ['snappy', 40_000, 1],
+  ] as const) {
+    const directory = temporaryDirectory()
+    const store = await open(t, setting, directory)
+    // With compression, the first blocks are stored as they are, and the later ones shrink.
+    for (let i = 0; i < 400; i++) store.put(1, `${1_000 + i}`, (i < 200 ? randomBytes : Buffer.alloc)(valueBytes))
+    store.setState(1, bytes('state'))
+    await store.flush()
+    await store.settle()
+    const level = path.join(directory, 'level')
+    const tables = [...(await (await Manifest.find(level)).readOn()).values()].sort((a, b) => b.bytes - a.bytes)
+    const [table = assert.fail()] = tables
+    readFile.mock.resetCalls()
+    const expanded = await new TableExpansion(level).measure([table], () => true)
+    assert.equal(readFile.mock.calls.filter(({ arguments: [file] }) => String(file).endsWith('.ldb')).length, reads)
+    assert.equal(Math.round(expanded(table.bytes) / (100 * valueBytes)), 4)
+  }
 })
 
 test('a small table that compresses well does not inflate the others', () => {

@@ -273,6 +273,22 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
     breaks: 'no compaction starts without room for its output',
   },
   {
+    id: 'write the memtable without room for the merge that it starts',
+    area: 'space',
+    file: 'src/storage/space/space-reclaimer.ts',
+    before: 'Math.max(mergeBytes, BACKGROUND_SHARE',
+    after: 'Math.max(0, BACKGROUND_SHARE',
+    breaks: 'no compaction starts without room for its output',
+  },
+  {
+    id: 'take a table with large values for uncompressed',
+    area: 'space',
+    file: 'src/storage/engines/level/table-expansion.ts',
+    before: 'return start >= COMPRESSED_BLOCK_BYTES',
+    after: 'return end >= COMPRESSED_BLOCK_BYTES',
+    breaks: 'no compaction starts without room for its output',
+  },
+  {
     id: 'assume that a compressed block does not expand',
     area: 'space',
     file: 'src/storage/engines/level/table-expansion.ts',

@@ -29,6 +29,8 @@ const UNCOMPRESSED = 0
 const SNAPPY = 1
 /** A Snappy element of three bytes yields at most 64. */
 export const EXPANSION_MAX = 22
+/** With compression, a block ends after the entry that takes it to this size. Tables that exist rely on that. */
+export const COMPRESSED_BLOCK_BYTES: number = 8 * 1024
 const MAGIC = Buffer.from('57fb808b247547db', 'hex')
 
 export interface BlockHandle {

@@ -3,28 +3,10 @@ import { promises as fs } from 'node:fs'
 import path from 'node:path'
 import type { Level } from './level-handle.ts'
 
-const MiB = 1024 * 1024
-/** LevelDB's `kL0_CompactionTrigger`. */
-const LEVEL_0_TRIGGER = 4
-
-export function level0Tables(level: Level): number {
-  return Number(level.getProperty('leveldb.num-files-at-level0'))
-}
-
-/** The size of levels 0 and 1, which one compaction rewrites. */
+/** The size of levels 0 and 1, which one compaction rewrites. Each row of the statistics has a level, its tables and MiB. */
 export function topLevelBytes(level: Level): number {
-  return levelBytes(level, 0) + levelBytes(level, 1)
-}
-
-/** Whether a memtable's table can take a level above its limit. It enters level 0, 1 or 2, and level n holds 10^n MiB. */
-export function mayOverflow(level: Level, tableBytes: number): boolean {
-  if (level0Tables(level) + 1 >= LEVEL_0_TRIGGER) return true
-  return [1, 2].some((number) => levelBytes(level, number) + MiB / 2 + tableBytes >= 10 ** number * MiB)
-}
-
-/** Each row of the statistics has a level, its tables and their size, rounded to MiB. */
-function levelBytes(level: Level, number: number): number {
-  return Number(new RegExp(`^ +${number} +\\d+ +(\\d+) `, 'm').exec(level.getProperty('leveldb.stats'))?.[1] ?? 0) * MiB
+  const rows = [...level.getProperty('leveldb.stats').matchAll(/^ +[01] +\d+ +(\d+) /gm)]
+  return rows.reduce((sum, [, mebibytes]) => sum + Number(mebibytes) * 1024 * 1024, 0)
 }
 
 /** The size of the tables that belong to no level: the output of a running compaction, and inputs awaiting deletion. */

@@ -25,7 +25,8 @@ import type {
 } from '../../kv-store.ts'
 import { engineError } from '../engine-error.ts'
 import { readAll } from '../read-all.ts'
-import { level0Tables, mayOverflow, topLevelBytes, transientTableBytes } from './compaction-space.ts'
+import { COMPRESSED_BLOCK_BYTES } from './block.ts'
+import { topLevelBytes, transientTableBytes } from './compaction-space.ts'
 import { type Coordinator, LocalCoordinator } from './coordinator.ts'
 import { type BatchHooks, type BatchOwner, LevelBatch, openBatch } from './level-batch.ts'
 import { type Level, LevelHandle } from './level-handle.ts'
@@ -46,7 +47,7 @@ import { WriteThrottle } from './write-throttle.ts'
  */
 const TABLE_OPTIONS = {
   none: { compression: false, blockSize: 32 * 1024 },
-  snappy: { compression: true, blockSize: 8 * 1024 },
+  snappy: { compression: true, blockSize: COMPRESSED_BLOCK_BYTES },
 }
 /**
  * Keeps the tables of 40 GB open; the default covers 8 GB. A read from an unopened table takes 400 us instead of 33 us.
@@ -101,7 +102,7 @@ export class LevelKvStore implements KvStore {
     this.#verifier = verifier
     this.#handle = handle
     this.#level = level
-    const countTables = (): number => (handle.isOpen ? level0Tables(level) : 0)
+    const countTables = (): number => (handle.isOpen ? Number(level.getProperty('leveldb.num-files-at-level0')) : 0)
     // The time to drain level 0 follows its bytes, so a large memtable must not shorten the delay per byte.
     const unitBytes = Math.min(writeBufferBytes, BASE_MEMTABLE_BYTES)
     const throttle = new WriteThrottle(countTables, unitBytes / (remote === undefined ? 1 : BACKGROUND_FACTOR))
@@ -305,11 +306,6 @@ export class LevelKvStore implements KvStore {
     } catch (error) {
       throw engineError(error, 'estimate a size')
     }
-  }
-
-  /** Whether writing a memtable of this size can start a compaction. */
-  mayTriggerCompaction(memtableBytes: number): boolean {
-    return !this.#handle.isOpen || mayOverflow(this.#level, memtableBytes)
   }
 
   /** The most that `settle` writes, before any compaction that it starts. */

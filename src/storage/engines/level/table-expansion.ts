@@ -1,11 +1,12 @@
 /**
  * Bounds how much compressed tables grow when compactions rewrite them without compression. Each block states its
  * uncompressed length, so a table is read once and nothing is estimated. An unread table counts with Snappy's best ratio.
+ * The first block usually shows that a table was written without compression, which saves reading the others.
  */
 import { promises as fs } from 'node:fs'
 import path from 'node:path'
 import type { Expansion, MeasureExpansion } from '../../space/space-policy.ts'
-import { contentBytesOf, EXPANSION_MAX } from './block.ts'
+import { COMPRESSED_BLOCK_BYTES, contentBytesOf, EXPANSION_MAX, visitEntries } from './block.ts'
 import { type LiveTable, nameOf } from './manifest.ts'
 import { checkTable } from './table-check.ts'
 import type { IndexEntry, TableIndex } from './table-index.ts'
@@ -39,15 +40,31 @@ export class TableExpansion {
     let blocks: readonly IndexEntry[] = []
     const select = (index: TableIndex): IndexEntry[] => {
       blocks = index.entries()
-      return []
+      return blocks.slice(0, 1)
     }
-    const defects = await checkTable(file, table, { select, skipsFilter: true })
+    let isUncompressed = false
+    const visit = (block: Buffer): boolean => {
+      isUncompressed = exceedsCompressedBlock(block)
+      return true
+    }
+    const defects = await checkTable(file, table, { select, visit, skipsFilter: true })
     // A compaction has already expanded it.
     if (defects === undefined) return 1
-    if (defects.length > 0) return EXPANSION_MAX
+    if (defects.some(({ kind }) => kind !== 'block')) return EXPANSION_MAX
+    if (isUncompressed) return 1
     const bytes = await fs.readFile(file)
     return 1 + blocks.reduce((sum, { handle }) => sum + contentBytesOf(bytes, handle) - handle.bytes, 0) / table.bytes
   }
+}
+
+/** Whether the block continues beyond the size at which compression would have ended it. */
+function exceedsCompressedBlock(block: Buffer): boolean {
+  let [start, end] = [0, 0]
+  visitEntries(block, (_key, _keyBytes, value) => {
+    start = end
+    end = value.byteOffset + value.length - block.byteOffset
+  })
+  return start >= COMPRESSED_BLOCK_BYTES
 }
 
 /** Takes the bytes from the tables that compress best. */

@@ -9,6 +9,8 @@ import type { LiveTable } from './manifest.ts'
 /** Level n holds this to the power of n MiB. A new table ends once it overlaps this many table sizes of the next level. */
 const FANOUT = 10
 const LEVELS = 7
+/** LevelDB's `kL0_CompactionTrigger`. */
+const LEVEL_0_TABLES_MAX = 4
 const MiB = 1024 * 1024
 
 interface Table {
@@ -26,7 +28,7 @@ export function tableOverlap(
   // The memtable becomes a table before the first step.
   const largestBytes = memtableBytes + total([...tables].sort((a, b) => b.bytes - a.bytes).slice(0, FANOUT + 1))
   if (largestBytes <= usualBytes) return () => usualBytes
-  const levels = Array.from({ length: LEVELS }, (_, level) => tablesOf(tables, level))
+  const levels = levelsOf(tables)
   const anywhereBytes = Math.max(usualBytes, triggeredBytes(levels, memtableBytes))
   return ({ start, end }) => {
     const steps = levels.slice(2).map((lower, index) => {
@@ -43,6 +45,14 @@ export function tableOverlap(
     })
     return Math.min(largestBytes, Math.max(anywhereBytes, ...steps))
   }
+}
+
+/** The largest merge that writing the memtable can start, or 0. Its table enters level 0, 1 or 2. */
+export function memtableMergeBytes(tables: readonly LiveTable[], memtableBytes: number): number {
+  const levels = levelsOf(tables)
+  const overflows = (inLevel: readonly Table[], level: number): boolean =>
+    level === 0 ? inLevel.length + 1 >= LEVEL_0_TABLES_MAX : total(inLevel) + memtableBytes >= FANOUT ** level * MiB
+  return levels.slice(0, 3).some(overflows) ? triggeredBytes(levels, memtableBytes) : 0
 }
 
 /** The largest merge that any step can cause: that of level 0, or of any table in a level that overflows. */
@@ -82,6 +92,10 @@ function newTableOverlap(outwards: readonly Table[], tableBytes: number): number
     bytes += table.bytes
   }
   return bytes
+}
+
+function levelsOf(tables: readonly LiveTable[]): Table[][] {
+  return Array.from({ length: LEVELS }, (_, level) => tablesOf(tables, level))
 }
 
 function tablesOf(tables: readonly LiveTable[], level: number): Table[] {
