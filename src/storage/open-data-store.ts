@@ -263,7 +263,7 @@ function levelLocation(
     scrubber,
     staging: new FileStaging(files.snapshots),
     measureOverlap: async () => tableOverlap(await scrubber.listTables(), tableBytes, writeBufferBytes),
-    measureMerge: async (memtableBytes) => memtableMergeBytes(await scrubber.listTables(), memtableBytes),
+    measureMerge: async (memtableBytes) => memtableMergeBytes(await scrubber.listTables(), tableBytes, memtableBytes),
     measureExpansion:
       expansion && (async (isWorthReading) => await expansion.measure(await scrubber.listTables(), isWorthReading)),
     isEmpty: async () => !(await hasEngine(database.directory)),

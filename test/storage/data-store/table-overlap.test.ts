@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { LiveTable } from '../../../src/storage/engines/level/manifest.ts'
-import { tableOverlap } from '../../../src/storage/engines/level/table-overlap.ts'
+import { memtableMergeBytes, tableOverlap } from '../../../src/storage/engines/level/table-overlap.ts'
 import { bytes } from './support.ts'
 
 const MiB = 1024 * 1024
@@ -34,6 +34,17 @@ test('merges that a step may trigger elsewhere count', () => {
 test('the merge of level 0 includes the memtable', () => {
   const level0 = [table(0, 'a', 'z', 64), table(0, 'a', 'z', 64)]
   assert.equal(tableOverlap(level0, 8 * MiB, 64 * MiB)({ start: 'a', end: 'b' }) / MiB, 192)
+})
+
+test('writing the memtable can start a merge of level 0, or that of its own table', () => {
+  const mergeMiB = (memtableMiB: number, ...tables: LiveTable[]): number =>
+    memtableMergeBytes(tables, 8 * MiB, memtableMiB * MiB) / MiB
+  const large = table(0, 'a', 'z', 60)
+  const level2 = [...'abcdefghijk'].map((key) => table(2, `${key}0`, `${key}9`))
+  assert.equal(mergeMiB(1, large, large, table(1, 'a', 'z')), 0)
+  assert.equal(mergeMiB(60, large, large, table(1, 'a', 'z')), 68, 'a third table leaves level 0 as it is')
+  assert.equal(mergeMiB(60, large, large, large, table(1, 'a', 'z')), 248)
+  assert.equal(mergeMiB(64, ...level2), 144)
 })
 
 test('a merge includes the tables that share only a boundary key', () => {

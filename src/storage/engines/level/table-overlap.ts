@@ -29,7 +29,9 @@ export function tableOverlap(
   const largestBytes = memtableBytes + total([...tables].sort((a, b) => b.bytes - a.bytes).slice(0, FANOUT + 1))
   if (largestBytes <= usualBytes) return () => usualBytes
   const levels = levelsOf(tables)
-  const anywhereBytes = Math.max(usualBytes, triggeredBytes(levels, memtableBytes))
+  // Any step can cause a merge of level 0, or of a table in a level that overflows.
+  const topBytes = memtableBytes + total(levels.slice(0, 2).flat())
+  const anywhereBytes = Math.max(usualBytes, topBytes, overflowBytes(levels, memtableBytes))
   return ({ start, end }) => {
     const steps = levels.slice(2).map((lower, index) => {
       const edgeBytes = (key: EngineKey, outwards: readonly Table[]): number => {
@@ -47,17 +49,24 @@ export function tableOverlap(
   }
 }
 
-/** The largest merge that writing the memtable can start, or 0. Its table enters level 0, 1 or 2. */
-export function memtableMergeBytes(tables: readonly LiveTable[], memtableBytes: number): number {
+/**
+ * The largest merge that writing the memtable can start, or 0. Its table enters level 0, or else level 1 or 2, where it
+ * overlaps at most `FANOUT` table sizes of the next level.
+ */
+export function memtableMergeBytes(tables: readonly LiveTable[], tableBytes: number, memtableBytes: number): number {
   const levels = levelsOf(tables)
-  const overflows = (inLevel: readonly Table[], level: number): boolean =>
-    level === 0 ? inLevel.length + 1 >= LEVEL_0_TABLES_MAX : total(inLevel) + memtableBytes >= FANOUT ** level * MiB
-  return levels.slice(0, 3).some(overflows) ? triggeredBytes(levels, memtableBytes) : 0
+  const bytesOf = (level: number): number => total(levels[level] ?? [])
+  const mergedWith = [1, 2]
+    .filter((level) => bytesOf(level) + memtableBytes >= FANOUT ** level * MiB)
+    .map((level) => Math.min(FANOUT * tableBytes, bytesOf(level + 1)))
+  if ((levels[0] ?? []).length + 1 >= LEVEL_0_TABLES_MAX) mergedWith.push(bytesOf(0) + bytesOf(1))
+  if (mergedWith.length === 0) return 0
+  return Math.max(memtableBytes + Math.max(...mergedWith), overflowBytes(levels, memtableBytes))
 }
 
-/** The largest merge that any step can cause: that of level 0, or of any table in a level that overflows. */
-function triggeredBytes(levels: readonly (readonly Table[])[], memtableBytes: number): number {
-  let bytes = memtableBytes + total(levels.slice(0, 2).flat())
+/** The largest merge of a table in a level that can overflow. */
+function overflowBytes(levels: readonly (readonly Table[])[], memtableBytes: number): number {
+  let bytes = 0
   let arrivingBytes = memtableBytes
   for (const [level, tables] of levels.entries()) {
     arrivingBytes += total(tables)
