@@ -147,6 +147,35 @@ test('the log of a killed 0.4.0 store is replayed, and only an ingest adopts for
   await check({ ...expected, kiwi: KEYS.kiwi }, 10)
 })
 
+test('the log of a killed 0.5.0 store is replayed, and only compression adopts format 11', async (t) => {
+  const directory = mkdtempSync(path.join(os.tmpdir(), 'flotilla-format-10-'))
+  t.after(() => rmSync(directory, { recursive: true, force: true }))
+  // `session` has lost three TTLs, whose index entries remain. The last entries delete `zebra` and put `last`.
+  unpack('format-10', directory)
+  const expected = {
+    apple: KEYS.apple,
+    kiwi: KEYS.kiwi,
+    last: 'value of last',
+    mango: KEYS.mango,
+    session: 'version 4',
+  }
+  for (const [options, format] of [
+    [{}, 10],
+    [{ compression: 'snappy' }, 11],
+    [{}, 11],
+  ] as const) {
+    const store = await openStore(directory, { shards: 3, ...options })
+    try {
+      const found: Record<string, string> = {}
+      for await (const { key, value } of store.text().scan()) found[key] = value
+      assert.deepEqual(found, expected)
+    } finally {
+      await store.close()
+    }
+    assert.equal(markOf(directory), format)
+  }
+})
+
 test('a directory from before TTLs opens intact, and is upgraded only on their first use', async (t) => {
   const directory = mkdtempSync(path.join(os.tmpdir(), 'flotilla-format-2-'))
   t.after(() => rmSync(directory, { recursive: true, force: true }))
