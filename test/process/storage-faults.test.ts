@@ -1,5 +1,6 @@
 /** On both engines, a cluster serves a checked workload while one store has a hung disk or a corrupt table. */
 import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
 import fs from 'node:fs'
 import path from 'node:path'
 import { describe, test } from 'node:test'
@@ -12,7 +13,8 @@ import { storeCommand } from '../../tools/dev/cluster/programs.ts'
 import { type ProcessCluster, withCluster } from '../support/process-cluster.ts'
 
 const WAIT_MS = 60_000
-const valueFor = (key: string): string => `value of ${key};`.padEnd(40_000)
+/** The values do not compress, so that they can be found in the tables. */
+const valueFor = (key: string): string => createHash('shake256', { outputLength: 30_000 }).update(key).digest('base64')
 
 /** Waits until the store's readiness check and a peer's status name the problem. */
 async function reported(cluster: ProcessCluster, store: string, cause: string, finding = cause): Promise<void> {
