@@ -3,7 +3,7 @@
  * surveys the ranges, asks `planSpace`, and compacts what has room. Compactions run one at a time, because each occupies
  * a libuv thread that the log also needs (`UV_THREADPOOL_SIZE`).
  */
-import type { Clock } from '../../base/index.ts'
+import { type Clock, isBelowReserve } from '../../base/index.ts'
 import { DataStoreError, type KeyRange, type SpaceContext } from '../data-store.ts'
 import type { LevelKvStore } from '../engines/level/index.ts'
 import type { EngineKey, EngineRange, KvStore } from '../kv-store.ts'
@@ -38,12 +38,16 @@ const MEASUREMENT_MS = 1_200
 const SLICE_SHARE = 0.1
 /** The share of the overlap that writing the memtable leaves free for the engine's own compactions. */
 const BACKGROUND_SHARE = 0.75
+/** Writes can enlarge the overlap severalfold. With more spare room than this multiple, that does not matter. */
+const OVERLAP_GROWTH_MAX = 8
+/** A step waits at most this long for the engine's own compactions. */
+const BACKLOG = { pollMs: 50, pollsMax: 200 }
 const STOPPING = 'the store is stopping'
 
 export interface SpaceReclaimerOptions {
   readonly kv: KvStore & RawReader
   /** The same engine, if it is LevelDB. */
-  readonly level?: Pick<LevelKvStore, 'undoLog' | 'reopenings' | 'memtableBytes'> | undefined
+  readonly level?: Pick<LevelKvStore, 'undoLog' | 'reopenings' | 'memtableBytes' | 'hasBacklog'> | undefined
   readonly clock: Clock
   readonly ledger: RangeLedger
   readonly pruner: ExpiryPruner
@@ -62,7 +66,7 @@ export interface SpaceReclaimerOptions {
 
 interface Round extends Survey {
   readonly context: SpaceContext
-  readonly overlap: Overlap
+  overlap: Overlap
   /** A bound of the engine's live data, read on demand. */
   liveBytes?: number
   /** Whether the memtable has been written to make room. Each attempt waits for the disk's next measurement. */
@@ -285,6 +289,7 @@ export class SpaceReclaimer {
     const isSliced = !isPinned && (await this.#roomFor(round, job, bytes, isPinned)).missing > 0
     const steps = isSliced ? liveSlices(kv, job, sliceBytesMin - missingAtStart / 2) : [{ ...job, liveBytes: bytes }]
     for await (const step of steps) {
+      await this.#followWrites(round, step.liveBytes)
       const { missing, output } = await this.#roomFor(round, step, step.liveBytes, isPinned)
       if (missing > 0 || this.#stopped) return Math.max(0, missing)
       this.#compactingBytes = output
@@ -298,6 +303,20 @@ export class SpaceReclaimer {
     if (level?.reopenings !== reopenings) return await this.#compact(round, job)
     job.clear()
     return 0
+  }
+
+  /**
+   * Each step merges level 0 into level 1, and keeps LevelDB from draining that. Under steady writes, consecutive steps
+   * would rewrite ever more. If room is short, they therefore wait for the engine, and measure their overlap again.
+   */
+  async #followWrites(round: Round, rangeBytes: number): Promise<void> {
+    const { clock, level } = this.#options
+    const growthBytes = OVERLAP_GROWTH_MAX * this.#overlapBytes
+    if (level === undefined || spareBytes(round.context.disk()) > rangeBytes + growthBytes) return
+    const acceptsWrites = (): boolean => !this.#stopped && !isBelowReserve(round.context.disk()?.state ?? 'ample')
+    for (let polls = 0; polls < BACKLOG.pollsMax && level.hasBacklog && acceptsWrites(); polls++)
+      await new Promise<void>((resolve) => clock.after(BACKLOG.pollMs, resolve))
+    round.overlap = await this.#measureTables()
   }
 
   /** `engineBytes` includes the memtable, because a compaction rewrites the table that it becomes. */
@@ -355,7 +374,7 @@ export class SpaceReclaimer {
 
   async #settleOutput(): Promise<number> {
     const { level, measureMerge } = this.#options
-    // The overlap is unknown until the first round.
+    // The overlap and the expansion are unknown until the first round.
     if (level !== undefined && this.#overlapBytes === 0) await this.#measureTables()
     const { engineBytes, memtableBytes } = await this.#measureEngine()
     const mergeBytes = (await measureMerge?.(memtableBytes)) ?? 0

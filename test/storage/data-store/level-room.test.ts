@@ -4,7 +4,8 @@ import { randomBytes } from 'node:crypto'
 import { promises as fs } from 'node:fs'
 import path from 'node:path'
 import { type TestContext, test } from 'node:test'
-import type { Clock } from '../../../src/base/index.ts'
+import type { Clock, DiskState } from '../../../src/base/index.ts'
+import { LevelKvStore } from '../../../src/storage/engines/level/index.ts'
 import { Manifest } from '../../../src/storage/engines/level/manifest.ts'
 import { expansionOf, TableExpansion } from '../../../src/storage/engines/level/table-expansion.ts'
 import {
@@ -42,9 +43,9 @@ async function open(
   return store
 }
 
-function withFree(sizeMiB: number): SpaceContext {
+function withFree(sizeMiB: number, state: DiskState = 'ample'): SpaceContext {
   return {
-    disk: () => ({ capacityBytes: 100 * MiB, availableBytes: sizeMiB * MiB, reserveBytes: 0, state: 'ample' }),
+    disk: () => ({ capacityBytes: 100 * MiB, availableBytes: sizeMiB * MiB, reserveBytes: 0, state }),
     ranges: () => [ALL],
     hasDamagedReplicas: () => false,
   }
@@ -130,6 +131,25 @@ test('the merge of level 0 needs its whole size if that exceeds the usual overla
   assert((await store.diskBytes(ALL)) > before)
 })
 
+test("a compaction waits for the engine's own only while room is short and writes are accepted", async (t) => {
+  const store = await open(t)
+  await put(store, 'a', 1, randomBytes).flush()
+  let polls = 0
+  let backlogPolls = 0
+  t.mock.getter(LevelKvStore.prototype, 'hasBacklog', () => ++polls <= backlogPolls)
+  const compact = t.mock.method(LevelKvStore.prototype, 'compact')
+  const pollsBeforeCompaction = async (context: SpaceContext, lasting: number): Promise<number> => {
+    ;[polls, backlogPolls] = [0, lasting]
+    const started = new Promise<number>((resolve) => compact.mock.mockImplementation(async () => resolve(polls)))
+    assert.equal(await store.compact(context), undefined)
+    return await started
+  }
+  assert.equal(await pollsBeforeCompaction(withFree(50), 3), 4)
+  assert.equal(await pollsBeforeCompaction(withFree(50), 200), 200)
+  assert.equal(await pollsBeforeCompaction(withFree(50, 'full'), 3), 1)
+  assert.equal(await pollsBeforeCompaction(withFree(5_000), 3), 0)
+})
+
 test('after a return to uncompressed tables, a compaction needs room for their size, and no more', async (t) => {
   const directory = temporaryDirectory()
   const compressed = await open(t, 'snappy', directory)
@@ -143,6 +163,21 @@ test('after a return to uncompressed tables, a compaction needs room for their s
   await store.scanSize(ALL, 1, 1)
   assert.match((await store.compact(withFree(10))) ?? '', /needs another 2 MiB/)
   assert.equal(await store.compact(withFree(12)), undefined)
+})
+
+test('the merge of level 0 needs room for its expansion, also before the first round', async (t) => {
+  const directory = temporaryDirectory()
+  for (const [suffix, sizeMiB] of Object.entries({ a: 8, b: 8, c: 1 })) {
+    const earlier = await open(t, 'snappy', directory)
+    await put(earlier, suffix, sizeMiB, Buffer.alloc).flush()
+    await earlier.close()
+  }
+  const store = await open(t, 'none', directory)
+  await put(store, 'd', 1, Buffer.alloc).flush()
+  const before = await store.diskBytes(ALL)
+  store.reclaim(withFree(12))
+  await store.settle()
+  assert.equal(await store.diskBytes(ALL), before)
 })
 
 test('tables are measured only if room is short, and those of this process never expand', async (t) => {

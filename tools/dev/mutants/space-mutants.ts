@@ -273,6 +273,14 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
     breaks: 'no compaction starts without room for its output',
   },
   {
+    id: "compact without waiting for the engine's backlog",
+    area: 'space',
+    file: 'src/storage/space/space-reclaimer.ts',
+    before: '      await this.#followWrites(round, step.liveBytes)\n',
+    after: '',
+    breaks: 'no compaction starts without room for its output',
+  },
+  {
     id: 'write the memtable without room for the merge that it starts',
     area: 'space',
     file: 'src/storage/space/space-reclaimer.ts',

@@ -3,10 +3,28 @@ import { promises as fs } from 'node:fs'
 import path from 'node:path'
 import type { Level } from './level-handle.ts'
 
-/** The size of levels 0 and 1, which one compaction rewrites. Each row of the statistics has a level, its tables and MiB. */
+const MiB = 1024 * 1024
+/** LevelDB compacts level 0 at this number of tables, and level 1 at this size. */
+export const LEVEL_0_TABLES_MAX = 4
+const LEVEL_1_BYTES_MAX = 10 * MiB
+
+export function level0Tables(level: Level): number {
+  return Number(level.getProperty('leveldb.num-files-at-level0'))
+}
+
+/** The size of levels 0 and 1, which one compaction rewrites. */
 export function topLevelBytes(level: Level): number {
-  const rows = [...level.getProperty('leveldb.stats').matchAll(/^ +[01] +\d+ +(\d+) /gm)]
-  return rows.reduce((sum, [, mebibytes]) => sum + Number(mebibytes) * 1024 * 1024, 0)
+  return levelBytes(level, 0) + levelBytes(level, 1)
+}
+
+/** Whether level 0 or 1 awaits a compaction. */
+export function hasBacklog(level: Level): boolean {
+  return level0Tables(level) >= LEVEL_0_TABLES_MAX || levelBytes(level, 1) > LEVEL_1_BYTES_MAX
+}
+
+/** Each row of the statistics has a level, its tables and their size, rounded to MiB. */
+function levelBytes(level: Level, number: number): number {
+  return Number(new RegExp(`^ +${number} +\\d+ +(\\d+) `, 'm').exec(level.getProperty('leveldb.stats'))?.[1] ?? 0) * MiB
 }
 
 /** The size of the tables that belong to no level: the output of a running compaction, and inputs awaiting deletion. */

@@ -26,7 +26,7 @@ import type {
 import { engineError } from '../engine-error.ts'
 import { readAll } from '../read-all.ts'
 import { COMPRESSED_BLOCK_BYTES } from './block.ts'
-import { topLevelBytes, transientTableBytes } from './compaction-space.ts'
+import { hasBacklog, level0Tables, topLevelBytes, transientTableBytes } from './compaction-space.ts'
 import { type Coordinator, LocalCoordinator } from './coordinator.ts'
 import { type BatchHooks, type BatchOwner, LevelBatch, openBatch } from './level-batch.ts'
 import { type Level, LevelHandle } from './level-handle.ts'
@@ -102,7 +102,7 @@ export class LevelKvStore implements KvStore {
     this.#verifier = verifier
     this.#handle = handle
     this.#level = level
-    const countTables = (): number => (handle.isOpen ? Number(level.getProperty('leveldb.num-files-at-level0')) : 0)
+    const countTables = (): number => (handle.isOpen ? level0Tables(level) : 0)
     // The time to drain level 0 follows its bytes, so a large memtable must not shorten the delay per byte.
     const unitBytes = Math.min(writeBufferBytes, BASE_MEMTABLE_BYTES)
     const throttle = new WriteThrottle(countTables, unitBytes / (remote === undefined ? 1 : BACKGROUND_FACTOR))
@@ -306,6 +306,11 @@ export class LevelKvStore implements KvStore {
     } catch (error) {
       throw engineError(error, 'estimate a size')
     }
+  }
+
+  /** Whether level 0 or 1 awaits a compaction. */
+  get hasBacklog(): boolean {
+    return this.#handle.isOpen && hasBacklog(this.#level)
   }
 
   /** The most that `settle` writes, before any compaction that it starts. */
