@@ -68,7 +68,9 @@ interface Round extends Survey {
   readonly context: SpaceContext
   overlap: Overlap
   /** A bound of the engine's live data, read on demand. */
-  liveBytes?: number
+  liveBytes?: number | undefined
+  /** The time spent waiting for the engine, which does not count as work. */
+  waitedMs: number
   /** Whether the memtable has been written to make room. Each attempt waits for the disk's next measurement. */
   hasSettled?: boolean
 }
@@ -190,12 +192,13 @@ export class SpaceReclaimer {
     const startedMs = clock.nowMs()
     let hasCompacted = false
     for (const extent of compactions) {
-      if (this.#stopped || (hasCompacted && clock.nowMs() - startedMs > ROUND_MS + surveyMs)) break
+      const isOverdue = clock.nowMs() - startedMs > ROUND_MS + surveyMs
+      if (this.#stopped || (isOverdue && (hasCompacted || round.waitedMs > 0))) break
       const job = this.#readyJob(extent)
       if (job !== undefined && (await this.#compact(round, job).catch(unlessDamaged)) === 0) hasCompacted = true
     }
     const endedMs = clock.nowMs()
-    const workedMs = endedMs - startedMs
+    const workedMs = endedMs - startedMs - round.waitedMs
     const pauseMsMin = Math.max(surveyMs, hasCompacted ? 0 : workedMs * STUCK_PAUSE_RATIO)
     this.#last = { endedMs, workedMs, pauseMsMin }
   }
@@ -239,7 +242,7 @@ export class SpaceReclaimer {
     )
     const survey = await this.#surveyor.survey(context, isComplete)
     this.#engineBytes = await this.#options.kv.approximateBytes(WHOLE_ENGINE)
-    return { ...survey, context, overlap }
+    return { ...survey, context, overlap, waitedMs: 0 }
   }
 
   async #measureTables(isWorthReading: Parameters<MeasureExpansion>[0] = () => false): Promise<Overlap> {
@@ -267,6 +270,7 @@ export class SpaceReclaimer {
   /** Compacts a range, in slices if the disk has no room for all of it. Returns the space that was missing, or 0. */
   async #compact(round: Round, job: Job): Promise<number> {
     const { kv, clock, flushed, level } = this.#options
+    await this.#followWrites(round, job)
     await flushed()
     const reopenings = level?.reopenings
     const storedBytes = this.#expanded(await kv.approximateBytes(job))
@@ -289,7 +293,6 @@ export class SpaceReclaimer {
     const isSliced = !isPinned && (await this.#roomFor(round, job, bytes, isPinned)).missing > 0
     const steps = isSliced ? liveSlices(kv, job, sliceBytesMin - missingAtStart / 2) : [{ ...job, liveBytes: bytes }]
     for await (const step of steps) {
-      await this.#followWrites(round, step.liveBytes)
       const { missing, output } = await this.#roomFor(round, step, step.liveBytes, isPinned)
       if (missing > 0 || this.#stopped) return Math.max(0, missing)
       this.#compactingBytes = output
@@ -298,6 +301,8 @@ export class SpaceReclaimer {
         this.#settledBytes = undefined
         this.#staleUntilMs = clock.nowMs() + MEASUREMENT_MS
       })
+      // Before the next slice is read, because writes change its size.
+      if (step.end !== job.end) await this.#followWrites(round, job)
     }
     // A corrupt block has ended the compaction, and has been excised since.
     if (level?.reopenings !== reopenings) return await this.#compact(round, job)
@@ -309,13 +314,18 @@ export class SpaceReclaimer {
    * Each step merges level 0 into level 1, and keeps LevelDB from draining that. Under steady writes, consecutive steps
    * would rewrite ever more. If room is short, they therefore wait for the engine, and measure their overlap again.
    */
-  async #followWrites(round: Round, rangeBytes: number): Promise<void> {
-    const { clock, level } = this.#options
-    const growthBytes = OVERLAP_GROWTH_MAX * this.#overlapBytes
-    if (level === undefined || spareBytes(round.context.disk()) > rangeBytes + growthBytes) return
+  async #followWrites(round: Round, job: Job): Promise<void> {
+    const { kv, clock, level } = this.#options
+    if (level === undefined) return
+    const ampleBytes = this.#expanded((await kv.approximateBytes(job)) + OVERLAP_GROWTH_MAX * this.#overlapBytes)
+    if (spareBytes(round.context.disk()) > ampleBytes) return
     const acceptsWrites = (): boolean => !this.#stopped && !isBelowReserve(round.context.disk()?.state ?? 'ample')
-    for (let polls = 0; polls < BACKLOG.pollsMax && level.hasBacklog && acceptsWrites(); polls++)
+    for (let polls = 0; polls < BACKLOG.pollsMax && level.hasBacklog && acceptsWrites(); polls++) {
+      const startedMs = clock.nowMs()
       await new Promise<void>((resolve) => clock.after(BACKLOG.pollMs, resolve))
+      round.waitedMs += clock.nowMs() - startedMs
+      round.liveBytes = undefined
+    }
     round.overlap = await this.#measureTables()
   }
 

@@ -36,6 +36,11 @@ test('the merge of level 0 includes the memtable', () => {
   assert.equal(tableOverlap(level0, 8 * MiB, 64 * MiB)({ start: 'a', end: 'b' }) / MiB, 192)
 })
 
+test('the merge of level 0 includes all of level 1, however small its tables are', () => {
+  const level1 = Array.from({ length: 60 }, (_, i) => table(1, `${100 + i}a`, `${100 + i}z`, 1))
+  assert.equal(tableOverlap(level1, MiB)({ start: 'a', end: 'b' }) / MiB, 62)
+})
+
 test('writing the memtable can start a merge of level 0, or that of its own table', () => {
   const mergeMiB = (memtableMiB: number, ...tables: LiveTable[]): number =>
     memtableMergeBytes(tables, 8 * MiB, memtableMiB * MiB) / MiB

@@ -25,11 +25,12 @@ export function tableOverlap(
 ): Overlap {
   const usualBytes = 2 * (FANOUT + 1) * tableBytes
   // The memtable becomes a table before the first step.
-  const largestBytes = memtableBytes + total([...tables].sort((a, b) => b.bytes - a.bytes).slice(0, FANOUT + 1))
+  const topBytes = memtableBytes + total(tables.filter(({ level }) => level === 0 || level === 1))
+  const largest = [...tables].sort((a, b) => b.bytes - a.bytes).slice(0, FANOUT + 1)
+  const largestBytes = Math.max(topBytes, memtableBytes + total(largest))
   if (largestBytes <= usualBytes) return () => usualBytes
   const levels = levelsOf(tables)
   // Any step can cause a merge of level 0, or of a table in a level that overflows.
-  const topBytes = memtableBytes + total(levels.slice(0, 2).flat())
   const anywhereBytes = Math.max(usualBytes, topBytes, overflowBytes(levels, memtableBytes))
   return ({ start, end }) => {
     const steps = levels.slice(2).map((lower, index) => {
