@@ -66,6 +66,7 @@ test('an operator stops when its shard is merged away', () => {
     running: () => machine.operators.running,
     shard: () => (asked.length === 0 ? before : undefined),
     isSilent: () => false,
+    isDamaged: () => false,
     downAfterMs: () => 60_000,
     replicas: () => 3,
     learned: () => {},
