@@ -270,7 +270,7 @@ export class SpaceReclaimer {
   /** Compacts a range, in slices if the disk has no room for all of it. Returns the space that was missing, or 0. */
   async #compact(round: Round, job: Job): Promise<number> {
     const { kv, clock, flushed, level } = this.#options
-    await this.#followWrites(round, job)
+    await this.#waitForBacklog(round, job)
     await flushed()
     const reopenings = level?.reopenings
     const storedBytes = this.#expanded(await kv.approximateBytes(job))
@@ -302,7 +302,7 @@ export class SpaceReclaimer {
         this.#staleUntilMs = clock.nowMs() + MEASUREMENT_MS
       })
       // Before the next slice is read, because writes change its size.
-      if (step.end !== job.end) await this.#followWrites(round, job)
+      if (step.end !== job.end) await this.#waitForBacklog(round, job)
     }
     // A corrupt block has ended the compaction, and has been excised since.
     if (level?.reopenings !== reopenings) return await this.#compact(round, job)
@@ -314,7 +314,7 @@ export class SpaceReclaimer {
    * Each step merges level 0 into level 1, and keeps LevelDB from draining that. Under steady writes, consecutive steps
    * would rewrite ever more. If room is short, they therefore wait for the engine, and measure their overlap again.
    */
-  async #followWrites(round: Round, job: Job): Promise<void> {
+  async #waitForBacklog(round: Round, job: Job): Promise<void> {
     const { kv, clock, level } = this.#options
     if (level === undefined) return
     const ampleBytes = this.#expanded((await kv.approximateBytes(job)) + OVERLAP_GROWTH_MAX * this.#overlapBytes)

@@ -276,7 +276,7 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
     id: "compact without waiting for the engine's backlog",
     area: 'space',
     file: 'src/storage/space/space-reclaimer.ts',
-    before: '    await this.#followWrites(round, job)\n    await flushed()',
+    before: '    await this.#waitForBacklog(round, job)\n    await flushed()',
     after: '    await flushed()',
     breaks: 'no compaction starts without room for its output',
   },
