@@ -76,6 +76,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/storage/space-policy.test.ts',
     'test/storage/data-store/reclaim.test.ts',
     'test/storage/data-store/compaction-space.test.ts',
+    'test/storage/data-store/compaction-steps.test.ts',
     'test/storage/data-store/expiry-pruner.test.ts',
     'test/storage/data-store/level-room.test.ts',
     'test/sim/space.slow.test.ts',
