@@ -137,7 +137,7 @@ test('a compaction clears the counts from before its start, unless its range has
   )
 })
 
-test('counts survive a restart, a merge deletes a record, and a corrupt record counts as missing', async () => {
+function ledgerStorage() {
   const disk = new MemoryDisk()
   const raw = new MemoryKvStore(disk)
   const kv = new ChecksummedKvStore(raw, false)
@@ -147,6 +147,11 @@ test('counts survive a restart, a merge deletes a record, and a corrupt record c
     await batch.write()
     return await RangeLedger.load(raw, kv)
   }
+  return { disk, raw, kv, saveAndLoad }
+}
+
+test('counts survive a restart, a merge deletes a record, and a corrupt record counts as missing', async () => {
+  const { disk, raw, kv, saveAndLoad } = ledgerStorage()
   const keys = (): string[] => [...disk.table.entries(LEDGER_RANGE, false)].map(([key]) => key)
   const first = new RangeLedger()
   first.countsOf(LEFT)
@@ -158,7 +163,7 @@ test('counts survive a restart, a merge deletes a record, and a corrupt record c
   assert.deepEqual([deletedBytes, liveBytes, isUncounted], [2 * MiB, 3 * MiB, true])
   assert.deepEqual(
     disk.table.get(`\x05${RIGHT.start}`)?.subarray(6),
-    Buffer.from('0100000020000000000000000000000030000111', 'hex'),
+    Buffer.from('0200000020000000000000000000000030000100000000000111', 'hex'),
   )
 
   second.countsOf(ALL)
@@ -170,4 +175,54 @@ test('counts survive a restart, a merge deletes a record, and a corrupt record c
   assert.equal(third.countsOf(ALL).deletedBytes, 0)
   await saveAndLoad(third)
   assert.deepEqual(keys(), [])
+})
+
+test('a count is saved again only after it has changed by an eighth', async () => {
+  const { saveAndLoad } = ledgerStorage()
+  const ledger = new RangeLedger()
+  ledger.recordDeleted(engineKey('a'), 8 * MiB)
+  await saveAndLoad(ledger)
+  ledger.recordDeleted(engineKey('a'), MiB - 1)
+  assert.equal(ledger.hasUnsaved, false)
+  ledger.recordDeleted(engineKey('a'), 1)
+  assert.equal(ledger.hasUnsaved, true)
+})
+
+test('a merge keeps the samples of the range with more tombstones', () => {
+  for (const [many, few] of ['ax', 'xa']) {
+    const ledger = new RangeLedger()
+    ledger.countsOf(LEFT)
+    for (let i = 0; i < 1_000; i++) ledger.recordTombstone(engineKey(`${i < 100 ? few : many}${i}`))
+    const { samples, stride } = ledger.countsOf(many === 'a' ? LEFT : RIGHT)
+    const merged = ledger.countsOf(ALL)
+    assert.deepEqual([merged.samples, merged.stride, merged.tombstones], [samples, stride, 1_000])
+  }
+})
+
+test('the samples of many tombstones survive a restart, until their part is compacted', async () => {
+  const { saveAndLoad } = ledgerStorage()
+  const range = engineRange({ start: '', end: '\xff' })
+  const summary = (ledger: RangeLedger) => {
+    const { samples, stride, tombstones } = ledger.countsOf(range)
+    return { samples, stride, tombstones }
+  }
+  const ledger = new RangeLedger()
+  const deleteKeys = (from: number, to: number): void => {
+    for (let i = from; i < to; i++) ledger.recordTombstone(engineKey(`\0\xc4\x80/${100_000 + i}`))
+  }
+  ledger.countsOf(range)
+  deleteKeys(0, 9_000)
+  assert.deepEqual(summary(await saveAndLoad(ledger)), { samples: [], stride: 1, tombstones: 9_000 })
+
+  deleteKeys(9_000, 20_480)
+  const restarted = await saveAndLoad(ledger)
+  const samples = Array.from({ length: 20 }, (_, i) => engineKey(`\0\xc4\x80/${101_023 + 1_024 * i}`))
+  assert.deepEqual(summary(restarted), { samples, stride: 1_024, tombstones: 20_480 })
+
+  restarted.beginCompaction({ start: range.start, end: samples[7] ?? '' })()
+  assert.deepEqual(summary(await saveAndLoad(restarted)), {
+    samples: samples.slice(8),
+    stride: 1_024,
+    tombstones: 12_288,
+  })
 })

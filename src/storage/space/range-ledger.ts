@@ -7,12 +7,14 @@
  *
  * | offset | size | meaning                                                  |
  * |--------|------|----------------------------------------------------------|
- * | 0      | 1    | format version, 1                                        |
+ * | 0      | 1    | format version, 2                                        |
  * | 1      | 6    | deleted bytes                                            |
  * | 7      | 6    | tombstones                                               |
  * | 13     | 6    | the last estimate of the live bytes plus one; 0 for none |
- * | 19     | rest | the end of the range, whose start is in the record's key |
+ * | 19     | 6    | the tombstones per sample                                |
+ * | 25     | rest | the end of the range, then the sampled keys              |
  *
+ * The range's start is in the record's key. The keys are in UTF-8, separated by U+0100, which no stored key contains.
  * Earlier releases ignore these records and do not update them. Every range therefore starts as uncounted.
  */
 import { present } from '../../base/index.ts'
@@ -21,12 +23,14 @@ import { readAll } from '../engines/read-all.ts'
 import type { ChecksummedKvStore } from '../integrity/checksummed-kv-store.ts'
 import type { EngineBatch, EngineKey, EngineRange, KvStore } from '../kv-store.ts'
 import { DATA_RANGE, LEDGER_RANGE, METADATA_RANGE, SECTIONS } from '../layout.ts'
+import { TOMBSTONES_MIN } from './space-policy.ts'
 
-const FORMAT = 1
-const HEAD_BYTES = 19
+const FORMAT = 2
+const HEAD_BYTES = 25
+const KEY_SEPARATOR = '\u0100'
 const COUNT_MAX = 2 ** 48 - 2
-/** Counts are saved once they have changed by this much, and a size by an eighth too. */
-const SAVED_BYTES_MIN = 64 * 1024
+/** A count is saved once it has changed by an eighth, and at least by this much. */
+const SAVED_CHANGE_MIN = { bytes: 64 * 1024, tombstones: TOMBSTONES_MIN / 8 }
 /** The sample of a range's deleted keys is halved when it exceeds this length. */
 const SAMPLES_MAX = 32
 
@@ -60,12 +64,12 @@ interface Counts {
   stride: number
   /** Never cleared, so that differences give the changes between two moments. */
   readonly total: Changes
-  saved: { readonly deletedBytes: number; readonly liveBytes: number }
+  saved: Readonly<typeof NOT_SAVED>
 }
 
 export type RangeCounts = Readonly<Omit<Counts, 'saved'>>
 
-const NOT_SAVED = { deletedBytes: 0, liveBytes: 0 }
+const NOT_SAVED = { deletedBytes: 0, tombstones: 0, liveBytes: 0 }
 
 export class RangeLedger {
   /** In key order, without gaps. */
@@ -90,7 +94,7 @@ export class RangeLedger {
 
   #restore(start: EngineKey, content: Uint8Array | undefined): void {
     const bytes = Buffer.from(content ?? [])
-    const end = bytes.toString('latin1', HEAD_BYTES)
+    const [end = '', ...samples] = bytes.toString('utf8', HEAD_BYTES).split(KEY_SEPARATOR)
     if (bytes[0] !== FORMAT || start < DATA_RANGE.start || end <= start || end > DATA_RANGE.end) {
       this.#obsolete.add(start)
       return
@@ -100,7 +104,9 @@ export class RangeLedger {
     counts.deletedBytes = bytes.readUIntBE(1, 6)
     counts.tombstones = bytes.readUIntBE(7, 6)
     counts.liveBytes = liveBytes < 0 ? undefined : liveBytes
-    counts.saved = { deletedBytes: counts.deletedBytes, liveBytes: counts.liveBytes ?? 0 }
+    counts.samples = samples.filter((key) => start <= key && key < end)
+    if (counts.samples.length > 0) counts.stride = Math.max(1, bytes.readUIntBE(19, 6))
+    markSaved(counts)
   }
 
   /** Changes whenever a count does. */
@@ -210,24 +216,27 @@ export class RangeLedger {
   addToBatch(batch: EngineBatch): void {
     for (const start of this.#obsolete) batch.delete(LEDGER_RANGE.start + start)
     for (const counts of this.#unsaved) {
-      const { start, end, deletedBytes, tombstones, liveBytes } = counts
-      const bytes = Buffer.alloc(HEAD_BYTES + end.length, FORMAT)
-      for (const [index, count] of [deletedBytes, tombstones, (liveBytes ?? -1) + 1].entries())
+      const { start, end, deletedBytes, tombstones, liveBytes, stride } = counts
+      // Fewer tombstones cause no compaction, and long keys would make the record larger than the deletions.
+      const keys = [end, ...(tombstones < TOMBSTONES_MIN ? [] : counts.samples)].join(KEY_SEPARATOR)
+      const bytes = Buffer.alloc(HEAD_BYTES + Buffer.byteLength(keys), FORMAT)
+      for (const [index, count] of [deletedBytes, tombstones, (liveBytes ?? -1) + 1, stride].entries())
         bytes.writeUIntBE(Math.min(COUNT_MAX, Math.round(count)), 1 + 6 * index, 6)
-      bytes.write(end, HEAD_BYTES, 'latin1')
+      bytes.write(keys, HEAD_BYTES)
       batch.put(LEDGER_RANGE.start + start, bytes)
-      counts.saved = { deletedBytes, liveBytes: liveBytes ?? 0 }
+      markSaved(counts)
     }
     this.#obsolete.clear()
     this.#unsaved.clear()
   }
 
   #changed(counts: Counts): void {
-    const { deletedBytes, liveBytes = 0, saved } = counts
+    const { deletedBytes, tombstones, liveBytes = 0, saved } = counts
     this.#version++
     if (
-      Math.abs(deletedBytes - saved.deletedBytes) >= SAVED_BYTES_MIN ||
-      Math.abs(liveBytes - saved.liveBytes) >= Math.max(SAVED_BYTES_MIN, saved.liveBytes / 8)
+      isWorthSaving(deletedBytes, saved.deletedBytes, SAVED_CHANGE_MIN.bytes) ||
+      isWorthSaving(liveBytes, saved.liveBytes, SAVED_CHANGE_MIN.bytes) ||
+      isWorthSaving(tombstones, saved.tombstones, SAVED_CHANGE_MIN.tombstones)
     )
       this.#unsaved.add(counts)
   }
@@ -252,6 +261,8 @@ export class RangeLedger {
     const first = this.#splitAt(start)
     const merged = present(this.#ranges[first], 'a range within the data of the engine')
     for (const other of this.#ranges.splice(first + 1, this.#splitAt(end) - first - 1)) {
+      if (other.samples.length * other.stride > merged.samples.length * merged.stride)
+        [merged.samples, merged.stride] = [other.samples, other.stride]
       for (const field of ['writtenBytes', 'tombstones', 'deletedBytes'] as const) merged[field] += other[field]
       merged.isUncounted ||= other.isUncounted
       merged.liveBytes =
@@ -284,6 +295,14 @@ export class RangeLedger {
     counts.end = end
     this.#changed(counts)
   }
+}
+
+function isWorthSaving(count: number, saved: number, changeMin: number): boolean {
+  return Math.abs(count - saved) >= Math.max(changeMin, saved / 8)
+}
+
+function markSaved(counts: Counts): void {
+  counts.saved = { deletedBytes: counts.deletedBytes, tombstones: counts.tombstones, liveBytes: liveOf(counts) }
 }
 
 function liveOf({ liveBytes }: Counts): number {

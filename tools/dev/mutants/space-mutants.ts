@@ -209,6 +209,14 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
     breaks: 'the space of deleted keys returns',
   },
   {
+    id: 'forget the positions of tombstones at a restart',
+    area: 'space',
+    file: 'src/storage/space/range-ledger.ts',
+    before: '? [] : counts.samples',
+    after: '? [] : []',
+    breaks: 'the tombstones of a drained queue are removed',
+  },
+  {
     id: 'trust the counts of overwritten ranges on a full disk',
     area: 'space',
     file: RECLAIMER,
