@@ -94,11 +94,12 @@ for (const [first, later] of [
     const ballastPercent = disk.usedPercent() - storedPercent
     await using db = await openStore(directory, { compression: later })
 
-    await deleteKeys(db, 80_000, (i) => i % 4 !== 0)
+    // The remaining records fit in the reserve uncompressed, so their compaction has room.
+    await deleteKeys(db, 80_000, (i) => i % 8 !== 0)
     await poll('writes to be accepted', 120_000, () => isWritable(db))
     // Without the deletes, even compressed tables would take more than 80 MB.
     await poll('the space to return', 120_000, () => ((disk.usedPercent() - ballastPercent) / 100) * DISK_MIB < 70)
-    assert.equal(await db.count({ prefix: 'tenant/' }), 20_000)
+    assert.equal(await db.count({ prefix: 'tenant/' }), 10_000)
     assert.deepEqual([await db.get(keyOf(1_001)), (await db.get(keyOf(1_000)))?.length], [undefined, 2_000])
   })
 }
