@@ -177,15 +177,34 @@ test('counts survive a restart, a merge deletes a record, and a corrupt record c
   assert.deepEqual(keys(), [])
 })
 
-test('a count is saved again only after it has changed by an eighth', async () => {
-  const { saveAndLoad } = ledgerStorage()
+test('a record is saved again after 64 KiB of deletions, or 16 times its own size', async () => {
+  for (const [keyBytes, deletedKiB] of [
+    [10, 64],
+    [4_000, 2_002],
+  ] as const) {
+    const { saveAndLoad } = ledgerStorage()
+    const ledger = new RangeLedger()
+    for (let i = 0; i < 32; i++) ledger.recordTombstone(engineKey(`${i}`.padEnd(keyBytes, 'k')))
+    ledger.recordDeleted(engineKey('a'), 100 * MiB)
+    await saveAndLoad(ledger)
+    ledger.recordDeleted(engineKey('a'), (deletedKiB - 1) * 1024)
+    assert.equal(ledger.hasUnsaved, false)
+    ledger.recordDeleted(engineKey('a'), 1024)
+    assert.equal(ledger.hasUnsaved, true)
+  }
+})
+
+test("a survey's samples stay within its range when that is merged", () => {
   const ledger = new RangeLedger()
-  ledger.recordDeleted(engineKey('a'), 8 * MiB)
-  await saveAndLoad(ledger)
-  ledger.recordDeleted(engineKey('a'), MiB - 1)
-  assert.equal(ledger.hasUnsaved, false)
-  ledger.recordDeleted(engineKey('a'), 1)
-  assert.equal(ledger.hasUnsaved, true)
+  ledger.countsOf(LEFT)
+  ledger.recordTombstone(engineKey('x'))
+  const surveyed = [ledger.countsOf(LEFT), ledger.countsOf(RIGHT)]
+  ledger.countsOf(ALL)
+  ledger.recordTombstone(engineKey('a'))
+  assert.deepEqual(
+    surveyed.map(({ samples }) => samples),
+    [[], [engineKey('x')]],
+  )
 })
 
 test('a merge keeps the samples of the range with more tombstones', () => {
@@ -199,7 +218,7 @@ test('a merge keeps the samples of the range with more tombstones', () => {
   }
 })
 
-test('the samples of many tombstones survive a restart, until their part is compacted', async () => {
+test('the samples of tombstones survive a restart, until their part is compacted', async () => {
   const { saveAndLoad } = ledgerStorage()
   const range = engineRange({ start: '', end: '\xff' })
   const summary = (ledger: RangeLedger) => {
@@ -207,14 +226,8 @@ test('the samples of many tombstones survive a restart, until their part is comp
     return { samples, stride, tombstones }
   }
   const ledger = new RangeLedger()
-  const deleteKeys = (from: number, to: number): void => {
-    for (let i = from; i < to; i++) ledger.recordTombstone(engineKey(`\0\xc4\x80/${100_000 + i}`))
-  }
   ledger.countsOf(range)
-  deleteKeys(0, 9_000)
-  assert.deepEqual(summary(await saveAndLoad(ledger)), { samples: [], stride: 1, tombstones: 9_000 })
-
-  deleteKeys(9_000, 20_480)
+  for (let i = 0; i < 20_480; i++) ledger.recordTombstone(engineKey(`\0\xc4\x80/${100_000 + i}`))
   const restarted = await saveAndLoad(ledger)
   const samples = Array.from({ length: 20 }, (_, i) => engineKey(`\0\xc4\x80/${101_023 + 1_024 * i}`))
   assert.deepEqual(summary(restarted), { samples, stride: 1_024, tombstones: 20_480 })

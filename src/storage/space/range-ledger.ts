@@ -23,14 +23,13 @@ import { readAll } from '../engines/read-all.ts'
 import type { ChecksummedKvStore } from '../integrity/checksummed-kv-store.ts'
 import type { EngineBatch, EngineKey, EngineRange, KvStore } from '../kv-store.ts'
 import { DATA_RANGE, LEDGER_RANGE, METADATA_RANGE, SECTIONS } from '../layout.ts'
-import { TOMBSTONES_MIN } from './space-policy.ts'
 
 const FORMAT = 2
 const HEAD_BYTES = 25
 const KEY_SEPARATOR = '\u0100'
 const COUNT_MAX = 2 ** 48 - 2
-/** A count is saved once it has changed by an eighth, and at least by this much. */
-const SAVED_CHANGE_MIN = { bytes: 64 * 1024, tombstones: TOMBSTONES_MIN / 8 }
+/** Counts are saved once they have changed by this much. A record with long keys needs a multiple of its size. */
+const SAVED_CHANGE_MIN = { bytes: 64 * 1024, recordSizes: 16, tombstones: 1_000, liveShare: 1 / 8 }
 /** The sample of a range's deleted keys is halved when it exceeds this length. */
 const SAMPLES_MAX = 32
 
@@ -69,7 +68,7 @@ interface Counts {
 
 export type RangeCounts = Readonly<Omit<Counts, 'saved'>>
 
-const NOT_SAVED = { deletedBytes: 0, tombstones: 0, liveBytes: 0 }
+const NOT_SAVED = { deletedBytes: 0, tombstones: 0, liveBytes: 0, recordBytes: 0 }
 
 export class RangeLedger {
   /** In key order, without gaps. */
@@ -106,7 +105,7 @@ export class RangeLedger {
     counts.liveBytes = liveBytes < 0 ? undefined : liveBytes
     counts.samples = samples.filter((key) => start <= key && key < end)
     if (counts.samples.length > 0) counts.stride = Math.max(1, bytes.readUIntBE(19, 6))
-    markSaved(counts)
+    markSaved(counts, bytes.length)
   }
 
   /** Changes whenever a count does. */
@@ -178,7 +177,8 @@ export class RangeLedger {
 
   /** Returns a copy, except for `total`. The range must not be empty, and must lie in one section of the engine. */
   countsOf(range: EngineRange): RangeCounts {
-    return { ...this.#align(range) }
+    const counts = this.#align(range)
+    return { ...counts, samples: [...counts.samples] }
   }
 
   /** Returns the function to call when the range has been compacted. It clears the counts as of now, not later ones. */
@@ -217,14 +217,13 @@ export class RangeLedger {
     for (const start of this.#obsolete) batch.delete(LEDGER_RANGE.start + start)
     for (const counts of this.#unsaved) {
       const { start, end, deletedBytes, tombstones, liveBytes, stride } = counts
-      // Fewer tombstones cause no compaction, and long keys would make the record larger than the deletions.
-      const keys = [end, ...(tombstones < TOMBSTONES_MIN ? [] : counts.samples)].join(KEY_SEPARATOR)
+      const keys = [end, ...counts.samples].join(KEY_SEPARATOR)
       const bytes = Buffer.alloc(HEAD_BYTES + Buffer.byteLength(keys), FORMAT)
       for (const [index, count] of [deletedBytes, tombstones, (liveBytes ?? -1) + 1, stride].entries())
         bytes.writeUIntBE(Math.min(COUNT_MAX, Math.round(count)), 1 + 6 * index, 6)
       bytes.write(keys, HEAD_BYTES)
       batch.put(LEDGER_RANGE.start + start, bytes)
-      markSaved(counts)
+      markSaved(counts, bytes.length)
     }
     this.#obsolete.clear()
     this.#unsaved.clear()
@@ -232,11 +231,12 @@ export class RangeLedger {
 
   #changed(counts: Counts): void {
     const { deletedBytes, tombstones, liveBytes = 0, saved } = counts
+    const bytesMin = Math.max(SAVED_CHANGE_MIN.bytes, SAVED_CHANGE_MIN.recordSizes * saved.recordBytes)
     this.#version++
     if (
-      isWorthSaving(deletedBytes, saved.deletedBytes, SAVED_CHANGE_MIN.bytes) ||
-      isWorthSaving(liveBytes, saved.liveBytes, SAVED_CHANGE_MIN.bytes) ||
-      isWorthSaving(tombstones, saved.tombstones, SAVED_CHANGE_MIN.tombstones)
+      Math.abs(deletedBytes - saved.deletedBytes) >= bytesMin ||
+      Math.abs(liveBytes - saved.liveBytes) >= Math.max(bytesMin, SAVED_CHANGE_MIN.liveShare * saved.liveBytes) ||
+      Math.abs(tombstones - saved.tombstones) >= SAVED_CHANGE_MIN.tombstones
     )
       this.#unsaved.add(counts)
   }
@@ -297,12 +297,9 @@ export class RangeLedger {
   }
 }
 
-function isWorthSaving(count: number, saved: number, changeMin: number): boolean {
-  return Math.abs(count - saved) >= Math.max(changeMin, saved / 8)
-}
-
-function markSaved(counts: Counts): void {
-  counts.saved = { deletedBytes: counts.deletedBytes, tombstones: counts.tombstones, liveBytes: liveOf(counts) }
+function markSaved(counts: Counts, recordBytes: number): void {
+  const { deletedBytes, tombstones, liveBytes = 0 } = counts
+  counts.saved = { deletedBytes, tombstones, liveBytes, recordBytes }
 }
 
 function liveOf({ liveBytes }: Counts): number {

@@ -212,8 +212,8 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
     id: 'forget the positions of tombstones at a restart',
     area: 'space',
     file: 'src/storage/space/range-ledger.ts',
-    before: '? [] : counts.samples',
-    after: '? [] : []',
+    before: '[end, ...counts.samples]',
+    after: '[end]',
     breaks: 'the tombstones of a drained queue are removed',
   },
   {
