@@ -194,6 +194,30 @@ test('a record is saved again after 64 KiB of deletions, or 16 times its own siz
   }
 })
 
+test('a compaction clears the saved counts of a range with long keys', async () => {
+  const { saveAndLoad } = ledgerStorage()
+  const ledger = new RangeLedger()
+  for (let i = 0; i < 32; i++) ledger.recordTombstone(engineKey(`${i}`.padEnd(4_000, 'k')))
+  assert.equal((await saveAndLoad(ledger)).countsOf(ALL).deletedBytes, 32 * 4_001)
+  ledger.beginCompaction(ALL)()
+  assert.equal((await saveAndLoad(ledger)).countsOf(ALL).deletedBytes, 0)
+})
+
+test('short-lived processes sample the same keys as one process', async () => {
+  const { saveAndLoad } = ledgerStorage()
+  const single = new RangeLedger()
+  let restarted = new RangeLedger()
+  for (let i = 1; i <= 15_000; i++) {
+    for (const ledger of [single, restarted]) ledger.recordTombstone(engineKey(`${i}`.padStart(300, '0')))
+    if (i % 300 === 0) {
+      restarted.recordDeleted(engineKey('0'), MiB)
+      restarted = await saveAndLoad(restarted)
+    }
+  }
+  assert.equal(single.countsOf(ALL).samples.length, 29)
+  assert.deepEqual(restarted.countsOf(ALL).samples, single.countsOf(ALL).samples)
+})
+
 test("a survey's samples stay within its range when that is merged", () => {
   const ledger = new RangeLedger()
   ledger.countsOf(LEFT)

@@ -124,8 +124,8 @@ export class RangeLedger {
 
   recordTombstone(key: EngineKey): void {
     const counts = this.#countsAt(key)
-    counts.tombstones++
-    if (++counts.total.tombstones % counts.stride === 0 && counts.samples.push(key) > SAMPLES_MAX) {
+    counts.total.tombstones++
+    if (++counts.tombstones % counts.stride === 0 && counts.samples.push(key) > SAMPLES_MAX) {
       counts.samples = counts.samples.filter((_, index) => index % 2 === 1)
       counts.stride *= 2
     }
@@ -203,6 +203,7 @@ export class RangeLedger {
           counts.deletedBytes = Math.max(0, counts.deletedBytes - before.deletedBytes)
           counts.writtenBytes = Math.max(0, counts.writtenBytes - before.writtenBytes)
           counts.isUncounted = false
+          if (counts.saved.deletedBytes > 0) this.#unsaved.add(counts)
         }
         this.#changed(counts)
       }
