@@ -18,11 +18,13 @@ export function authenticateWires(
 }
 
 class AuthenticatedWire implements Wire {
+  readonly flush: Wire['flush']
   readonly #wire: Wire
   readonly #authenticator: FrameAuthenticator
   readonly #refused: () => void
 
   constructor(wire: Wire, authenticator: FrameAuthenticator, refused: () => void) {
+    this.flush = wire.flush?.bind(wire)
     this.#wire = wire
     this.#authenticator = authenticator
     this.#refused = refused

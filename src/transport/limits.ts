@@ -14,10 +14,14 @@ export const TRANSPORT_LIMITS = {
   /**
    * Shared by the peers of a channel, each of which gets at least `windowBytesMin`. The broker buffers in-flight data
    * for a paused reader and disconnects it beyond `max_pending`. Raft and requests share a connection and grants are
-   * never revoked, so the worst case is 20 MiB, plus 2 MiB per other store and 1 MiB per NATS client. That is 60 MiB
-   * for 20 stores, within nats-server's default of 64 MiB. See docs/operations/network.md for larger clusters.
+   * never revoked, so their total is at most 20 MiB, plus 2 MiB per other store and 1 MiB per NATS client. That is
+   * 60 MiB for 20 stores, within nats-server's default of 64 MiB. See docs/operations/deployment.md for larger clusters.
    */
   receiveBudgetBytes: 8 * MiB,
+  /** The budget of `GrantGate`: the default `max_pending`, less room for headers and liveness messages. */
+  brokerPendingBytes: 62 * MiB,
+  /** The broker is asked to confirm the bytes read on a channel each time this many have been added. */
+  bytesPerConfirmation: MiB,
   /** If memory is short, a caller that is silent for this long loses its queued responses. Its reads have timed out. */
   replyStallMsMax: 2_000,
   /** Total size of all messages being reassembled. */

@@ -134,6 +134,8 @@ export class Stream {
   /** `sent` of the peer's latest frame; undefined before the first frame of its session. */
   #received: number | undefined
   #lastGrant = 0
+  /** The highest grant that `deferGrant` has returned. */
+  #deferredGrant = 0
 
   /**
    * `sentBefore` must be at least the count of any evicted stream to this address, because the peer may remember it.
@@ -179,6 +181,21 @@ export class Stream {
     return this.#lastGrant
   }
 
+  /** Returns a grant to pass to `releaseGrant` later, or undefined if it would add too little credit. */
+  deferGrant(windowBytes: number): number | undefined {
+    if (this.#received === undefined || !this.#isWorthGranting(this.#received, windowBytes)) return undefined
+    this.#deferredGrant = this.#received + windowBytes
+    return this.#deferredGrant
+  }
+
+  /** Includes a deferred grant in the next frame. Returns false if it is outdated, or meant for an earlier instance. */
+  releaseGrant(grant: number): boolean {
+    if (grant <= this.#lastGrant || grant > this.#deferredGrant) return false
+    this.#lastGrant = grant
+    this.isGrantDue = true
+    return true
+  }
+
   /** Applies a grant from the peer. Returns true if the stream was waiting for it. */
   takeGrant(grant: number): boolean {
     if (grant <= this.#granted) return false
@@ -217,6 +234,7 @@ export class Stream {
     this.#granted = this.#sent + TRANSPORT_LIMITS.initialCreditBytes
     this.#received = undefined
     this.#lastGrant = 0
+    this.#deferredGrant = 0
     this.isGrantDue = false
     this.unansweredProbes = 0
     this.assembly.drop()
@@ -231,6 +249,10 @@ export class Stream {
     // Grant immediately in a new session, where the peer has only the initial credit.
     const isNew = this.#received === undefined
     this.#received = sent
-    if (isNew || sent + windowBytes - this.#lastGrant >= windowBytes / 4) this.isGrantDue = true
+    if (isNew || this.#isWorthGranting(sent, windowBytes)) this.isGrantDue = true
+  }
+
+  #isWorthGranting(received: number, windowBytes: number): boolean {
+    return received + windowBytes - Math.max(this.#lastGrant, this.#deferredGrant) >= windowBytes / 4
   }
 }

@@ -7,6 +7,9 @@ import type { OutboxIdentity } from './outbox.ts'
 import { Peer, Stream } from './peer.ts'
 import { isAddress, subjectOf } from './subject.ts'
 
+/** The sum, rounded up, by which the windows of a channel's first peers exceed the smallest window. */
+const EARLY_CREDIT_BYTES = 10 * 1024 * 1024
+
 export class Peers {
   readonly assemblyBudget = new AssemblyBudget()
   readonly #clusterId: string
@@ -59,6 +62,15 @@ export class Peers {
   windowBytes(channel: Channel): number {
     const share = Math.floor(TRANSPORT_LIMITS.receiveBudgetBytes / Math.max(1, this.#streamCounts[channel] as number))
     return Math.min(TRANSPORT_LIMITS.windowBytesMax, Math.max(TRANSPORT_LIMITS.windowBytesMin, share))
+  }
+
+  /** A bound of the credit that all peers hold on a channel. Early peers may keep the larger window of their time. */
+  creditBytesMax(channel: Channel): number {
+    const count = this.#streamCounts[channel] as number
+    return Math.min(
+      count * TRANSPORT_LIMITS.windowBytesMax,
+      count * TRANSPORT_LIMITS.windowBytesMin + EARLY_CREDIT_BYTES,
+    )
   }
 
   /** Evicts idle peers after a long silence. */

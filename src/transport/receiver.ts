@@ -73,6 +73,7 @@ export class Receiver {
     }
     this.#counters.framesReceived++
     this.#counters.bytesReceived += end - from
+    this.#sender.grants.recordReceived(channel, end - from)
     this.#process(stream, nowMs)
     return end
   }

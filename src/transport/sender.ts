@@ -6,6 +6,7 @@ import { type Clock, FLOW, LIMITS, type Timer, unreachable } from '../base/index
 import { type Channel, RAFT, REQUEST } from './channels.ts'
 import type { Counters } from './counters.ts'
 import { FrameWriter, GOODBYE, HEADER_BYTES, ITEM, type MessageKind, PROBE, REPLY, REQUEST_ENTRY } from './frame.ts'
+import { GrantGate } from './grant-gate.ts'
 import { TRANSPORT_LIMITS } from './limits.ts'
 import { filterFrame, frameHeader, type Outbox, type OutboxIdentity, type OutgoingFrame } from './outbox.ts'
 import type { Stream } from './peer.ts'
@@ -16,6 +17,7 @@ import type { Wire } from './wire.ts'
 export class Sender {
   /** Streams that wait for credit. */
   readonly blocked = new Set<Stream>()
+  readonly grants: GrantGate
   readonly #identity: OutboxIdentity
   readonly #clock: Clock
   readonly #wires: readonly Wire[]
@@ -44,6 +46,7 @@ export class Sender {
     counters: Counters,
     onStall: () => void,
   ) {
+    this.grants = new GrantGate(wires, peers, (stream) => this.touch(stream))
     this.#identity = identity
     this.#clock = clock
     this.#wires = wires
@@ -294,7 +297,7 @@ export class Sender {
     values[2] = this.#identity.incarnation
     values[4] = stream.peer.session
     values[5] = sent
-    values[6] = stream.nextGrant(this.#peers.windowBytes(stream.channel))
+    values[6] = this.grants.nextGrant(stream)
   }
 
   #publishBytes(stream: Stream, bytes: Uint8Array): boolean {

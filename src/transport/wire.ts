@@ -16,6 +16,11 @@ export interface Wire {
    * unique reply subject.
    */
   reaches?(subject: string, bytes: Uint8Array, statusSubject: string): Promise<boolean | undefined>
+  /**
+   * Resolves after a round trip to the broker, or with false if the connection is lost first; never rejects. Without
+   * it, `GrantGate` defers no grant.
+   */
+  readonly flush?: (() => Promise<boolean>) | undefined
   /** The subscription survives reconnects. `deliver` is never called synchronously. */
   subscribe(subject: string, deliver: (bytes: Uint8Array) => void): void
   /** Registers the single listener for changes of `isOpen`. */

@@ -6,12 +6,13 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { LIMITS } from '../../src/base/index.ts'
+import { type Clock, LIMITS } from '../../src/base/index.ts'
 import { type Channel, RAFT, REQUEST } from '../../src/transport/channels.ts'
-import { openNatsTransport } from '../../src/transport/index.ts'
+import { openNatsTransport, type Transport } from '../../src/transport/index.ts'
 import { Peers } from '../../src/transport/peers.ts'
 import { findNatsServer, NATS_SERVER_ABSENT, startNatsServer } from '../../tools/dev/cluster/nats-server.ts'
 import { inlineProgram } from '../support/places.ts'
+import { realClock } from './clocks.ts'
 import { natsOptions } from './nats-fixture.ts'
 import { until } from './support.ts'
 
@@ -29,6 +30,7 @@ function grantedBytes(channel: Channel, peerCount: number): number {
     assert.ok(stream.receive(1, 1, peers.windowBytes(channel), 0))
     bytes += stream.nextGrant(peers.windowBytes(channel)) - 1
   }
+  assert.ok(bytes <= peers.creditBytesMax(channel), `${peerCount} peers hold ${bytes}`)
   return bytes
 }
 
@@ -68,7 +70,9 @@ test('a paused store keeps its connection while twenty peers use all their credi
   const program = `
     import { openNatsTransport } from './src/transport/index.ts'
     import { natsOptions } from './test/transport/nats-fixture.ts'
-    const handlers = { onItems() {}, onRequest: (request) => request.reply(new Uint8Array(1)), onState: (state) => console.log(state) }
+    // A slow reader lets the peers use new credit while the broker is still writing the backlog.
+    const onItems = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5)
+    const handlers = { onItems, onRequest: (request) => request.reply(new Uint8Array(1)), onState: (state) => console.log(state) }
     await openNatsTransport(natsOptions('${server.url}', { address: 'paused', handlers }))
     console.log('ready')`
   const paused = spawn(process.execPath, inlineProgram(program))
@@ -78,8 +82,10 @@ test('a paused store keeps its connection while twenty peers use all their credi
     said += text.toString()
   })
   await until('it is there', () => said.includes('ready'))
+  // Slow timers keep the peers from declaring the store absent, however long the pause takes.
+  const clock: Clock = { ...realClock, after: (delayMs, run) => realClock.after(1_000 * delayMs, run) }
   const others = await Promise.all(
-    Array.from({ length: 20 }, (_, i) => openNatsTransport(natsOptions(server.url, { address: `other-${i}` }))),
+    Array.from({ length: 20 }, (_, i) => openNatsTransport(natsOptions(server.url, { address: `other-${i}`, clock }))),
   )
   close = () => Promise.all(others.map((other) => other.close()))
   const item = new Uint8Array(LIMITS.frameBytesMax / 2)
@@ -87,21 +93,21 @@ test('a paused store keeps its connection while twenty peers use all their credi
   const onAnswer = (answer: unknown): void => {
     if (answer instanceof Uint8Array) answers++
   }
-  const sendToAll = (count: number): void => {
-    for (const other of others) {
-      for (let i = 0; i < count; i++) {
-        other.send('paused', 'raft', item)
-        other.request('paused', item, 60_000, onAnswer)
-      }
+  const send = (other: Transport, count: number): void => {
+    for (let i = 0; i < count; i++) {
+      other.send('paused', 'raft', item)
+      other.request('paused', item, 60_000, onAnswer)
     }
   }
-  // Let every peer receive its grant.
-  sendToAll(1)
-  await until('all are answered', () => answers === others.length)
+  // Peers that connect one after another get the most credit.
+  for (const [index, other] of others.entries()) {
+    send(other, 1)
+    await until('the peer has its grant', () => answers > index)
+  }
   paused.kill('SIGSTOP')
-  sendToAll(20)
+  for (const other of others) send(other, 20)
   await until('nobody may send more', () => others.every((other) => other.stats().creditStalls >= 2))
   paused.kill('SIGCONT')
-  await until('the rest is answered', () => answers === others.length * 21, 60_000)
+  await until('the rest is answered', () => answers === others.length * 21 || said.includes('reconnecting'), 60_000)
   assert.doesNotMatch(said, /reconnecting/)
 })
