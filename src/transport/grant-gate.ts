@@ -6,8 +6,8 @@
  * total credit, and be disconnected as a slow consumer. The reply to a flush arrives in a later write, so it confirms
  * that the bytes read before the flush no longer count.
  *
- * A channel grants credit at once while its credit and its unconfirmed bytes fit in its budget. Otherwise each grant
- * waits for a flush of its own, so that no stream depends on the progress of another.
+ * A channel grants credit at once while its unconfirmed bytes are few, or fit in its budget beside its credit. Otherwise
+ * each grant waits for a flush of its own, so that no stream depends on the progress of another.
  */
 import { CHANNELS, type Channel, RAFT, REQUEST } from './channels.ts'
 import { TRANSPORT_LIMITS } from './limits.ts'
@@ -57,14 +57,11 @@ export class GrantGate {
     return stream.nextGrant(0)
   }
 
-  /** Raft may use half of the broker's buffer, however many clients there are. Requests get what Raft cannot use. */
   #fitsBudget(channel: Channel, { unconfirmedBytes }: Backlog): boolean {
-    const { brokerPendingBytes } = TRANSPORT_LIMITS
-    const raftBytes = Math.min(brokerPendingBytes / 2, 2 * this.#peers.creditBytesMax(RAFT))
+    if (unconfirmedBytes <= TRANSPORT_LIMITS.unconfirmedBytes) return true
     const creditBytes = this.#peers.creditBytesMax(channel)
     // One write of the broker holds no more than the credit.
-    const pendingBytes = creditBytes + Math.min(creditBytes, unconfirmedBytes)
-    return pendingBytes <= (channel === RAFT ? raftBytes : brokerPendingBytes - raftBytes)
+    return creditBytes + Math.min(creditBytes, unconfirmedBytes) <= TRANSPORT_LIMITS.channelPendingBytes
   }
 
   #releaseAfterFlush(backlog: Backlog, stream: Stream, grant: number): void {

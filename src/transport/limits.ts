@@ -18,10 +18,12 @@ export const TRANSPORT_LIMITS = {
    * 60 MiB for 20 stores, within nats-server's default of 64 MiB. See docs/operations/deployment.md for larger clusters.
    */
   receiveBudgetBytes: 8 * MiB,
-  /** The budget of `GrantGate`: the default `max_pending`, less room for headers and liveness messages. */
-  brokerPendingBytes: 62 * MiB,
+  /** `GrantGate`'s budget for Raft, and for requests: half the default `max_pending`, less room for other messages. */
+  channelPendingBytes: 31 * MiB,
+  /** The unconfirmed bytes that a channel may have beyond that, so that idle peers do not slow down a busy one. */
+  unconfirmedBytes: 2 * MiB,
   /** The broker is asked to confirm the bytes read on a channel each time this many have been added. */
-  bytesPerConfirmation: MiB,
+  bytesPerConfirmation: 512 * KiB,
   /** If memory is short, a caller that is silent for this long loses its queued responses. Its reads have timed out. */
   replyStallMsMax: 2_000,
   /** Total size of all messages being reassembled. */

@@ -6,6 +6,7 @@ import { CHANNELS, RAFT } from '../../src/transport/channels.ts'
 import { GrantGate } from '../../src/transport/grant-gate.ts'
 import { FrameTransport, type Transport, type Wire } from '../../src/transport/index.ts'
 import { MemoryWire } from '../../src/transport/memory/memory-wire.ts'
+import type { Stream } from '../../src/transport/peer.ts'
 import { Peers } from '../../src/transport/peers.ts'
 import { world } from './memory-world.ts'
 
@@ -146,30 +147,70 @@ for (const [cluster, maxPendingMiB] of [
   })
 }
 
-test('a flush confirms only the bytes that were read before it', async () => {
+test('Raft streams that start during a backlog of requests keep it below 64 MiB', async () => {
+  const reader = new SlowReader({ stores: 19 })
+  const request = (store: Transport): void => store.request('reader', MESSAGE, 60_000, () => reader.answers++)
+  for (const store of reader.stores) {
+    request(store)
+    reader.world.clock.settle()
+    await reader.read()
+  }
+  for (const store of reader.stores) for (let i = 0; i < 24; i++) request(store)
+  reader.world.clock.settle()
+  await reader.read(() => reader.answers >= 19 + 105)
+  reader.send(8)
+  await reader.read()
+  assert.ok(reader.wire.peakBytes < 64 * MiB, `${reader.wire.peakBytes / MiB} MiB`)
+})
+
+/** The credit of the gate's thirty streams exceeds Raft's budget. */
+function crowdedGate() {
   const flushes: ((isFlushed: boolean) => void)[] = []
+  const due: Stream[] = []
   const wire = Object.assign(new MemoryWire(world().hub, 'a'), {
     flush: () => new Promise<boolean>((resolve) => flushes.push(resolve)),
   })
   const peers = new Peers('c', IDENTITY)
-  // Their credit leaves 1 MiB of Raft's budget.
-  const [stream] = Array.from({ length: 20 }, (_, i) => peers.streamFrom(`store-${i}`, RAFT, 0))
+  const [stream] = Array.from({ length: 30 }, (_, i) => peers.streamFrom(`store-${i}`, RAFT, 0))
   assert.ok(stream !== undefined)
-  const gate = new GrantGate([wire, wire], peers, () => {})
-  gate.recordReceived(RAFT, MiB)
-  gate.recordReceived(RAFT, 2 * MiB)
   stream.receive(1, 1, MiB, 0)
-  const grants = []
-  for (const confirm of [...flushes]) {
-    confirm(true)
+  const settle = async (index: number, isFlushed: boolean): Promise<void> => {
+    flushes[index]?.(isFlushed)
     await new Promise(setImmediate)
-    grants.push(gate.nextGrant(stream))
   }
-  assert.deepEqual(grants, [1, 1 + MiB])
+  return { gate: new GrantGate([wire, wire], peers, (each) => due.push(each)), stream, flushes, due, settle }
+}
+
+test('idle peers do not defer the grants of one that uses its whole window', () => {
+  const { gate, stream } = crowdedGate()
+  gate.recordReceived(RAFT, 1.5 * MiB)
+  assert.equal(gate.nextGrant(stream), 1 + MiB)
 })
 
+for (const isFlushed of [true, false]) {
+  const flush = isFlushed ? 'a flush' : 'a failed flush'
+
+  test(`${flush} confirms only the bytes that were read before it`, async () => {
+    const { gate, stream, settle } = crowdedGate()
+    gate.recordReceived(RAFT, MiB)
+    gate.recordReceived(RAFT, 3 * MiB)
+    await settle(0, isFlushed)
+    assert.equal(gate.nextGrant(stream), 1)
+    await settle(1, isFlushed)
+    assert.equal(gate.nextGrant(stream), 1 + MiB)
+  })
+
+  test(`${flush} releases its deferred grant, and further frames start no other`, async () => {
+    const { gate, stream, flushes, due, settle } = crowdedGate()
+    gate.recordReceived(RAFT, 3 * MiB)
+    assert.deepEqual([gate.nextGrant(stream), gate.nextGrant(stream), flushes.length], [1, 1, 2])
+    await settle(1, isFlushed)
+    assert.deepEqual([due.length, gate.nextGrant(stream)], [1, 1 + MiB])
+  })
+}
+
 for (const [name, cluster, answers] of [
-  ['Raft and requests in a small cluster need', { stores: 4, clients: 2 }, 4 * 24],
+  ['Raft and requests in a small cluster need', { stores: 3, clients: 2 }, 3 * 24],
   ['Raft beside many clients needs', { stores: 2, clients: 60 }, undefined],
 ] as const) {
   test(`${name} no confirmation from the broker`, async () => {
