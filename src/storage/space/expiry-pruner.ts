@@ -116,7 +116,8 @@ export class ExpiryPruner {
       stale += probed + (await this.#prune(rest))
       start = `${page.at(-1)}\0`
     }
-    this.#kept = Math.max(this.#seen - stale, this.#liveBytes / BYTES_PER_READ)
+    // An entry that was added during the pass may have replaced one that it had already counted as live.
+    this.#kept = Math.max(this.#seen - stale - this.#changed.added, this.#liveBytes / BYTES_PER_READ)
   }
 
   /** Returns the number of stale entries. */

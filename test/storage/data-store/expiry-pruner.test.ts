@@ -9,6 +9,7 @@ import { countReads, describeIndex, expiring, indexEntries } from './records.ts'
 import { bytes } from './support.ts'
 
 const ALL = { start: '', end: undefined }
+const CONTEXT = { disk: () => undefined, ranges: () => [ALL], hasDamagedReplicas: () => false }
 const MONTH_MS = 30 * 86_400_000
 
 async function open() {
@@ -22,8 +23,7 @@ async function open() {
   })
   const idle = async (seconds: number): Promise<void> => {
     for (let step = 0; step < 10 * seconds; step++) {
-      if (step % 10 === 0)
-        store.reclaim({ disk: () => undefined, ranges: () => [ALL], hasDamagedReplicas: () => false })
+      if (step % 10 === 0) store.reclaim(CONTEXT)
       await nextTurn()
       clock.advance(100)
     }
@@ -66,6 +66,22 @@ test('pruning keeps up with more overwrites than its idle rate', async () => {
     largest = Math.max(largest, (await indexEntries(store)).length)
   }
   assert.ok(largest <= 9 * keys, `${largest} entries`)
+})
+
+test('keys that are overwritten during a pass do not postpone the next one', async () => {
+  const { store, idle } = await open()
+  for (let i = 0; i < 1_024; i++) store.put(7, `other/${i}`, expiring(MONTH_MS + 1))
+  await put(store, 1_024, expiring(MONTH_MS))
+  // The pass pauses after its first page, which has the sessions, and later meets their new entries.
+  store.reclaim(CONTEXT)
+  await nextTurn()
+  await put(store, 1_024, expiring(MONTH_MS + 2))
+  await idle(1)
+  assert.equal((await indexEntries(store)).length, 3 * 1_024)
+  await put(store, 1_024, expiring(MONTH_MS + 3))
+  await put(store, 100, expiring(MONTH_MS + 4))
+  await idle(10)
+  assert.equal((await indexEntries(store)).length, 2 * 1_024)
 })
 
 test('an index without stale entries costs few reads, and none while it is unchanged', async (t) => {

@@ -257,6 +257,14 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
     breaks: 'stale index entries are bounded by the live ones',
   },
   {
+    id: 'count an overwritten key twice as live',
+    area: 'space',
+    file: 'src/storage/space/expiry-pruner.ts',
+    before: ' - stale - this.#changed.added',
+    after: ' - stale',
+    breaks: 'stale index entries are bounded by the live ones',
+  },
+  {
     id: 'prune at the idle rate under any load',
     area: 'space',
     file: 'src/storage/space/expiry-pruner.ts',
