@@ -63,7 +63,7 @@ export interface Extent extends EngineRange {
 }
 
 export interface IndexCounts {
-  /** A lower bound of the live entries at the last pass, or more for large records. Undefined before the first pass. */
+  /** A low estimate of the live entries at the last pass, or more for large records. Undefined before the first pass. */
   readonly kept: number | undefined
   readonly added: number
   readonly removed: number
