@@ -31,7 +31,8 @@ function filesOf(dir: string): Map<string, Buffer> {
   return new Map(names.filter((name) => fs.statSync(name).isFile()).map((name) => [name, fs.readFileSync(name)]))
 }
 
-for (const [release, commit] of Object.entries(RELEASES)) {
+for (const release of ['0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0'] as const) {
+  const commit = RELEASES[release]
   test(`${release} refuses a directory that was compressed, and changes no file`, {
     skip: reasonToSkip(commit),
   }, async () => {

@@ -27,7 +27,7 @@ async function exchangeStoredJobs(one: current.Queue, other: current.Queue): Pro
   }
 }
 
-for (const release of ['0.2.0', '0.3.0', '0.4.0', '0.5.0'] as const)
+for (const release of ['0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0'] as const)
   test(`clients of ${release} and new ones share each primitive`, {
     skip: reasonToSkip(RELEASES[release]),
   }, async (t) => {

@@ -14,6 +14,7 @@ export const RELEASES = {
   '0.3.0': '25dfee3',
   '0.4.0': '4180102',
   '0.5.0': 'a3977b1',
+  '0.6.0': '7f5734f',
 } as const
 
 /** Uses the CLI, because the paths of development scripts differ between commits. */

@@ -35,7 +35,7 @@ spec:
             seccompProfile: { type: RuntimeDefault }
           containers:
             - name: backup
-              image: flotilla:0.6.0
+              image: flotilla:0.7.0
               imagePullPolicy: IfNotPresent
               args: [backup, /backups, --keep, "14"]
               env:
