@@ -43,6 +43,8 @@ const NO_DECODERS: Readonly<Record<string, string>> = {
   'src/storage/engines/read-all.ts#readAll': 'collects the pages of an engine',
   'src/storage/integrity/unreadable-range.ts#readUntilCorrupt': 'iterates over an engine and decodes nothing',
   'src/storage/engines/level/read-verifier.ts#ReadVerifier': 'leaves decoding to checkTable',
+  'src/storage/engines/level/undo/value-blocks.ts#readValues':
+    'reads a file of this process, and verifies each block first',
   'src/observe/rpc-log/row.ts#readTime': 'one field of a row that readRow has found whole',
   'src/store/replica/stored-record.ts#readRecord': 'insists on what decodeRecord answers',
   'src/testing/check/scans.ts#readsOfPage': 'makes reads of a page, which is no bytes',

@@ -1,12 +1,14 @@
 /** LevelDB's snapshots: the undo log that replaces long ones, and the write gate that hides short ones from compactions. */
 import assert from 'node:assert/strict'
-import { existsSync, promises, readdirSync, statSync, writeFileSync } from 'node:fs'
+import { randomBytes } from 'node:crypto'
+import { existsSync, promises, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import path from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as sleep, setImmediate as turn } from 'node:timers/promises'
 import { ClassicLevel } from 'classic-level'
 import fc from 'fast-check'
+import type { Compression } from '../../../src/storage/directory/table-compression.ts'
 import { LevelKvStore } from '../../../src/storage/engines/level/index.ts'
 import { UndoFile } from '../../../src/storage/engines/level/undo/undo-file.ts'
 import { RemoteCoordinator } from '../../../src/storage/engines/level/worker-link.ts'
@@ -22,9 +24,9 @@ const FORWARD = { reverse: false, keysOnly: false, pageBytes: MiB }
 
 type Change = readonly [key: string, value: string | undefined]
 
-async function open(t: TestContext) {
+async function open(t: TestContext, compression: Compression = 'none') {
   const directory = path.join(temporaryDirectory(), 'level')
-  const options = { directory, cacheBytes: MiB, writeBufferBytes: MiB, tableBytes: MiB }
+  const options = { directory, cacheBytes: MiB, writeBufferBytes: MiB, tableBytes: MiB, compression }
   const kv = await LevelKvStore.open(options)
   t.after(() => kv.close())
   return { kv, options, undo: `${directory}.undo` }
@@ -303,6 +305,63 @@ test('a corrupt undo file fails the read without blaming the engine', async (t) 
   writeFileSync(path.join(undo, readdirSync(undo)[0] ?? '', 'values'), 'something else')
   await assert.rejects(snapshot.getMany(['a']), withCode('IO_ERROR'))
 })
+
+for (const compression of ['none', 'snappy'] as const) {
+  test(`pre-images of any size and content are intact with the compression ${compression}`, async (t) => {
+    const { kv } = await open(t, compression)
+    const size = fc.oneof(fc.nat(2), fc.nat(3_000), fc.integer({ min: 8_190, max: 8_194 }), fc.nat(70_000))
+    const value = fc
+      .tuple(size, fc.boolean())
+      .map(([size, isRandom]) => (isRandom ? randomBytes(size) : Buffer.alloc(size, `line ${size}`)))
+    const keys = records(60, '').map(([key]) => key)
+    const values = fc.array(fc.option(value, { nil: undefined }), { minLength: 60, maxLength: 60 })
+    const property = fc.asyncProperty(values, async (before) => {
+      const batch = kv.batch()
+      for (const [i, key] of keys.entries()) if (before[i] !== undefined) batch.put(key, before[i])
+      await batch.write()
+      const snapshot = kv.snapshot([ALL])
+      const deletions = records(60, undefined)
+      await write(
+        kv,
+        deletions.filter((_, i) => i % 3 === 0),
+      )
+      await write(kv, deletions)
+      assert.deepEqual(await snapshot.getMany(keys), before)
+      await snapshot.close()
+    })
+    await fc.assert(property, { numRuns: scaled(8), endOnFailure: true })
+  })
+
+  test(`pre-images follow the compression ${compression} of tables, and count with their size on disk`, async (t) => {
+    const { kv, undo } = await open(t, compression)
+    const lines = records(2_000, '').map(([key]): Change => [key, `GET /items/${key} 200\n`.repeat(100)])
+    await write(kv, lines)
+    const snapshot = kv.snapshot([ALL])
+    await write(kv, records(2_000, undefined))
+    const fileBytes = savedBytes(undo)
+    assert.ok(compression === 'none' ? fileBytes > 4 * MiB : fileBytes < MiB / 8)
+    assert.ok(Math.abs(kv.undoLog.savedBytes - fileBytes - 2_000 * 40) < 2_000 * 10)
+    assert.deepEqual(await scan(snapshot, ALL), lines)
+    // A message to a worker copies the whole buffer.
+    assert.equal((await snapshot.getMany(['10001']))[0]?.buffer.byteLength, lines[1]?.[1]?.length)
+  })
+
+  test(`a changed byte in a block with the compression ${compression} fails the read`, async (t) => {
+    const { kv, undo } = await open(t, compression)
+    await write(kv, [['a', 'old'.repeat(100)]])
+    const snapshot = kv.snapshot([ALL])
+    await write(kv, [['a', 'new']])
+    const file = path.join(undo, readdirSync(undo)[0] ?? '', 'values')
+    const intact = readFileSync(file)
+    for (const at of [0, intact.length >> 1, intact.length - 5, intact.length - 1]) {
+      writeFileSync(
+        file,
+        intact.map((byte, i) => (i === at ? byte ^ 1 : byte)),
+      )
+      await assert.rejects(snapshot.getMany(['a']), withCode('IO_ERROR'))
+    }
+  })
+}
 
 test("the snapshots of the main thread and of a worker survive each other's writes", async (t) => {
   const { kv, options } = await open(t)

@@ -91,6 +91,14 @@ export const KEY_VERSION_MUTANTS: readonly Mutant[] = [
     breaks: 'a snapshot shows one point in time',
   },
   {
+    id: 'read a corrupt block of pre-images',
+    area: 'key versions',
+    file: 'src/storage/engines/level/undo/value-blocks.ts',
+    before: 'zlib.crc32(bytes, offset % 2 ** 32)',
+    after: 'zlib.crc32(bytes.subarray(-1), offset % 2 ** 32)',
+    breaks: 'a snapshot shows one point in time',
+  },
+  {
     id: 'fill the disk with pre-images',
     area: 'key versions',
     file: 'src/storage/engines/level/undo/undo-segment.ts',

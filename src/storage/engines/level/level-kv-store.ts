@@ -123,9 +123,11 @@ export class LevelKvStore implements KvStore {
     return new UndoLog({
       directory: undoDirectory(options),
       engine: this,
+      compression: () => this.compression,
       compactionBytes: () => (this.#handle.isOpen ? topLevelBytes(this.#level) : 0) + 2 * options.writeBufferBytes,
       compactedBytes: () => this.#handle.use(() => transientTableBytes(this.#level)),
-      openIndex: (directory) => LevelKvStore.open({ ...UNDO_INDEX, directory, writeBufferBytes }),
+      openIndex: (directory) =>
+        LevelKvStore.open({ ...UNDO_INDEX, directory, writeBufferBytes, compression: this.compression }),
     })
   }
 

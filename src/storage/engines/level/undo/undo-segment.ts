@@ -8,12 +8,14 @@ import { errorMessage } from '../../../../base/index.ts'
 import { inRange } from '../../../data-keys.ts'
 import { DataStoreError } from '../../../data-store.ts'
 import { diskSpaceOf } from '../../../directory/disk-space.ts'
+import type { Compression } from '../../../directory/table-compression.ts'
 import { removeOwnFiles } from '../../../files/index.ts'
 import type { EngineKey, EngineRange } from '../../../kv-store.ts'
 import { partitionPoint } from '../partition-point.ts'
 import { currentValues, gapAround, type LiveEngine } from './current-values.ts'
 import { EmptyRanges } from './empty-ranges.ts'
 import { type OpenIndex, type Overwrite, UNDO_FILE_LAYOUT, UndoFile, type Version } from './undo-file.ts'
+import type { ValueBlocks, ValueLocation } from './value-blocks.ts'
 
 const APPEND_BYTES = 1024 * 1024
 /** The intervals between checks of the free space. A smaller file is allowed on any disk, so that shards can move away. */
@@ -31,6 +33,8 @@ export interface SegmentOptions {
   readonly directory: string
   readonly openIndex: OpenIndex
   readonly engine: LiveEngine
+  /** The current compression of the engine's tables. */
+  readonly compression: () => Compression
   /** The disk space that the engine's next compaction may need. It would stop the store if it ran out. */
   readonly compactionBytes: () => number
   /** The part of that space that a running compaction has already written. */
@@ -41,7 +45,7 @@ export interface SegmentOptions {
 export interface UndoSpace {
   /** Snapshots are lost rather than leave less disk space than this. */
   readonly freeBytesMin: number
-  /** The total since the engine opened. */
+  /** The disk space of all pre-images that were saved since the engine opened. */
   savedBytes: number
 }
 
@@ -142,28 +146,40 @@ export class UndoSegment {
     )) {
       for (const value of slice) {
         if (this.#end !== undefined) return
-        bytes += this.#charge(overwrites[values.length] as Overwrite, value)
+        bytes += INDEX_BYTES + (overwrites[values.length] as Overwrite).key.length + (value?.length ?? 0)
         if (values.push(value) < overwrites.length && bytes < APPEND_BYTES) continue
-        const part = overwrites.splice(0, values.length)
-        await this.#findEmptyRange(
-          file,
-          part.filter((_, i) => values[i] === undefined),
-        )
-        await this.#checkSpace(file, bytes)
-        await file.append(part, values.splice(0))
-        this.#space.savedBytes += bytes
+        await this.#append(file, overwrites.splice(0, values.length), values.splice(0))
         bytes = 0
       }
     }
   }
 
-  /** Attributes a value to its snapshot, and returns its size. */
-  #charge({ key, snapshot }: Overwrite, value: Uint8Array | undefined): number {
-    const bytes = INDEX_BYTES + key.length + (value?.length ?? 0)
-    const member = this.#members.get(snapshot)
-    if (member === undefined) this.garbageBytes += bytes
-    else member.savedBytes += bytes
-    return bytes
+  async #append(file: UndoFile, overwrites: readonly Overwrite[], values: (Uint8Array | undefined)[]): Promise<void> {
+    await this.#findEmptyRange(
+      file,
+      overwrites.filter((_, i) => values[i] === undefined),
+    )
+    const blocks = file.encode(values, this.#options.compression())
+    const bytes = this.#charge(overwrites, blocks)
+    await this.#checkSpace(file, bytes)
+    await file.append(overwrites, blocks)
+    this.#space.savedBytes += bytes
+  }
+
+  /** Divides the disk space of the values among their snapshots, by uncompressed size, and returns the total. */
+  #charge(overwrites: readonly Overwrite[], { stored, locations }: ValueBlocks): number {
+    const valueBytes = locations.reduce((sum, { bytes }) => sum + bytes, 0)
+    const storedShare = stored.length / Math.max(1, valueBytes)
+    let totalBytes = stored.length
+    for (const [i, { key, snapshot }] of overwrites.entries()) {
+      const indexBytes = INDEX_BYTES + key.length
+      const bytes = indexBytes + Math.round(storedShare * (locations[i] as ValueLocation).bytes)
+      const member = this.#members.get(snapshot)
+      if (member === undefined) this.garbageBytes += bytes
+      else member.savedBytes += bytes
+      totalBytes += indexBytes
+    }
+    return totalBytes
   }
 
   /**
