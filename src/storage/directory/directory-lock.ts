@@ -123,7 +123,9 @@ function readHolder(root: string, generation: number): Held | undefined {
 /** Whether the directory is in use although this process holds the kernel lock. */
 async function isInUse(root: string, { holder, file, modifiedMs }: Held, kernelLock: KernelLock): Promise<boolean> {
   if (holder?.session !== undefined || holder?.kernelLock === true) {
-    return hasLockOpen(holder, kernelLock) ?? (holder.session !== undefined && (await isRenewed(file, modifiedMs)))
+    return (
+      hasLockOpen(holder, file, kernelLock) ?? (holder.session !== undefined && (await isRenewed(file, modifiedMs)))
+    )
   }
   if (holder !== undefined && sharesProcessIds(holder) && processState(holder) !== 'exited') return true
   for (const engine of ENGINES) if (await KernelLock.isTaken(path.join(root, engine))) return true

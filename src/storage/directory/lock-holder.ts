@@ -12,7 +12,7 @@ import {
 } from './process-identity.ts'
 
 export interface LockHolder extends ProcessIdentity {
-  /** The start time in ISO 8601, for messages. */
+  /** When the program started, in ISO 8601. Unlike `startTicks`, it changes with `execve`. */
   readonly started: string | undefined
   /**
    * Set by earlier releases that take the kernel lock. They ignore the pid of a holder with this flag, even if it has
@@ -25,8 +25,11 @@ export interface LockHolder extends ProcessIdentity {
 }
 
 export function describeThisProcess(lock?: KernelLock): LockHolder {
-  const started = new Date(performance.timeOrigin).toISOString()
-  return { ...thisProcess(), started, fileId: lock?.fileId, session: lock?.session }
+  return { ...thisProcess(), started: programStart(), fileId: lock?.fileId, session: lock?.session }
+}
+
+function programStart(): string {
+  return new Date(performance.timeOrigin).toISOString()
 }
 
 /** The holder in a lock file's object, `released`, or undefined when it is neither. */
@@ -47,11 +50,14 @@ export function hasOwnPid(holder: LockHolder): boolean {
 
 /**
  * Whether the holder still has the file of `lock` open, although the caller has taken that lock. This is false for a copy
- * of the directory and after the holder's thread has ended, and undefined if the holder cannot be inspected.
+ * of the directory and after the holder's thread has ended, and undefined if the holder cannot be inspected. `file` names
+ * the holder.
  */
-export function hasLockOpen(holder: LockHolder, lock: KernelLock): boolean | undefined {
-  // Two opens in one process share a session, unless they use different mounts or copies of the LevelDB binding.
-  if (hasOwnPid(holder)) return holder.session === lock.session || countOwnDescriptors(lock) > 1
+export function hasLockOpen(holder: LockHolder, file: string, lock: KernelLock): boolean | undefined {
+  if (hasOwnPid(holder)) {
+    // Two opens in one process share a session, unless they use different mounts or copies of the LevelDB binding.
+    return holder.session === lock.session || (countOwnDescriptors(lock.fileId) > 1 && !wasReplaced(holder, file))
+  }
   const state = processState(holder)
   if (state !== 'running') return state === 'exited' ? false : undefined
   const folder = `/proc/${holder.pid}/fd`
@@ -61,6 +67,14 @@ export function hasLockOpen(holder: LockHolder, lock: KernelLock): boolean | und
     // The descriptors of another user's process are hidden.
     return holder.fileId === lock.fileId && processState(holder) === 'running'
   }
+}
+
+/**
+ * Whether `execve` has replaced the program of a holder in this process. LevelDB's descriptors survive that, but Node's
+ * do not. The start time alone would not do, because an application's tests may replace `performance`.
+ */
+function wasReplaced(holder: LockHolder, file: string): boolean {
+  return holder.started !== programStart() && countOwnDescriptors(fileIdAt(file)) === 0
 }
 
 function isLinkTo(link: string, lock: KernelLock): boolean {
@@ -75,11 +89,11 @@ function isLinkTo(link: string, lock: KernelLock): boolean {
 }
 
 /** Returns 0 on systems without /dev/fd. Windows needs no count, because its locks belong to a descriptor. */
-function countOwnDescriptors(lock: KernelLock): number {
+function countOwnDescriptors(id: string): number {
   const names = fs.existsSync('/dev/fd') ? fs.readdirSync('/dev/fd') : []
   return names.filter((name) => {
     try {
-      return fileId(fs.fstatSync(Number(name), { bigint: true })) === lock.fileId
+      return fileId(fs.fstatSync(Number(name), { bigint: true })) === id
     } catch {
       // As above.
       return false

@@ -7,6 +7,7 @@ import path from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { DirectoryLock } from '../../../src/storage/directory/directory-lock.ts'
 import { DirectoryLostError } from '../../../src/storage/directory/lock-file.ts'
+import { describeThisProcess } from '../../../src/storage/directory/lock-holder.ts'
 import { EngineFiles } from '../../../src/storage/engines/engine-files.ts'
 import { MemoryKvStore } from '../../../src/storage/engines/memory/index.ts'
 import { DiskProbe, FileRecord, MemoryDisk, NodeFiles, processState, thisProcess } from '../../../src/storage/index.ts'
@@ -63,6 +64,26 @@ test('of 50 simultaneous opens in one process, one succeeds', async () => {
   }
   assert.equal(results.filter(({ status }) => status === 'fulfilled').length, 1)
 })
+
+test(
+  'a descriptor that survived execve does not keep a directory locked, unlike a holder in this program',
+  ON_LINUX,
+  async (t) => {
+    const root = temporaryDirectory()
+    await (await DirectoryLock.take(root)).release()
+    const inherited = fs.openSync(path.join(root, 'lock', 'LOCK'), 'r')
+    t.after(() => fs.closeSync(inherited))
+    const file = path.join(root, 'lock.000001')
+    const holder = { ...describeThisProcess(), session: 'of another binding' }
+    fs.writeFileSync(file, JSON.stringify(holder))
+    await assert.rejects(DirectoryLock.take(root), { code: 'STORE_LOCKED' })
+    fs.writeFileSync(file, JSON.stringify({ ...holder, started: '2020-01-01T00:00:00.000Z' }))
+    const held = fs.openSync(file, 'r')
+    await assert.rejects(DirectoryLock.take(root), { code: 'STORE_LOCKED' })
+    fs.closeSync(held)
+    await (await DirectoryLock.take(root)).release()
+  },
+)
 
 test('a replaced directory is lost, and does not open while its engine could be shared', async (t) => {
   const { root, file } = await hold(t)

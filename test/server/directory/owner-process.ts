@@ -1,5 +1,5 @@
 /** Opens a store, and runs one command for each line of its input. Each prints `ok` or an error code. */
-import { cpSync, existsSync } from 'node:fs'
+import { cpSync, existsSync, writeSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { pathToFileURL } from 'node:url'
 import type { Client, openStore } from '../../../src/index.ts'
@@ -21,6 +21,15 @@ const COMMANDS: Record<string, () => unknown> = {
     process.stdout.write('frozen\n')
     while (!existsSync(`${dir}.thaw`)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20)
     return db.increment('count')
+  },
+  // The new program reads the next command.
+  execve: () => {
+    writeSync(1, 'ok\n')
+    Reflect.get(process, 'execve')(
+      process.execPath,
+      [process.execPath, ...process.execArgv, ...process.argv.slice(1)],
+      process.env,
+    )
   },
   close: () => db.close(),
 }

@@ -9,6 +9,7 @@ import { inspectDirectory } from '../../../src/server/index.ts'
 import { ENGINES, increment, NO_CONTAINERS, newDirectory, startOwner } from './support.ts'
 
 const LOCKED = { code: 'STORE_LOCKED' }
+const NO_EXECVE = !('execve' in process) && 'requires Node 22.15 or later'
 
 async function openInWorker(dir: string, engine: string): Promise<Worker> {
   const isSource = import.meta.url.endsWith('.ts')
@@ -49,6 +50,16 @@ for (const engine of ENGINES) {
     assert.equal(await owner.send('close'), 'CLOSED')
     await owner.exit()
     assert.equal(await increment(dir), 5)
+  })
+
+  test(`${engine}: an owner that replaces its program opens its directory again`, { skip: NO_EXECVE }, async (t) => {
+    const dir = newDirectory()
+    const owner = startOwner(t, dir, { engine })
+    await owner.run('open', 'increment', 'execve', 'open', 'increment', 'execve', 'open')
+    assert.equal(await owner.send('open'), 'STORE_LOCKED')
+    await assert.rejects(increment(dir), LOCKED)
+    await owner.run('close', 'open', 'increment', 'close')
+    assert.equal(await increment(dir), 4)
   })
 
   test(`${engine}: a terminated worker releases its directory`, async (t) => {

@@ -27,6 +27,22 @@ export const DIRECTORY_MUTANTS: readonly Mutant[] = [
     breaks: 'a directory has one owner',
   },
   {
+    id: 'take another start time for execve',
+    area: 'directory',
+    file: 'src/storage/directory/lock-holder.ts',
+    before: ' && countOwnDescriptors(fileIdAt(file)) === 0',
+    after: '',
+    breaks: 'a directory has one owner',
+  },
+  {
+    id: 'take a closed lock file for execve',
+    area: 'directory',
+    file: 'src/storage/directory/lock-holder.ts',
+    before: 'holder.started !== programStart() && ',
+    after: '',
+    breaks: 'a directory has one owner',
+  },
+  {
     id: 'share an open lock database',
     area: 'directory',
     file: 'src/storage/engines/level/kernel-lock.ts',
