@@ -1,33 +1,15 @@
 import { type Client, invalidArgument, RouterClient } from '../client/index.ts'
-import { type ErrorCode, FlotillaError } from '../protocol/index.ts'
 import { FollowingRouter } from '../router/index.ts'
-import { discoverCluster, openNatsTransport, TransportError, type TransportErrorCode } from '../transport/index.ts'
+import { discoverCluster, openNatsTransport } from '../transport/index.ts'
+import { publicBrokerError } from './broker-error.ts'
 import type { ConnectOptions } from './connect-options.ts'
 import { LocalAdmin } from './local-admin.ts'
 import { withoutUndefined } from './nats-credentials.ts'
 import { newClientWorld, systemClock, systemRandom, uniqueName } from './system.ts'
 
-/** Maps connection failures to public error codes. Only a missing broker or cluster is retryable. */
-const CODES: Readonly<Record<TransportErrorCode, ErrorCode>> = {
-  BAD_ID: 'INVALID_ARGUMENT',
-  BAD_OPTIONS: 'INVALID_ARGUMENT',
-  SEVERAL_CLUSTERS: 'INVALID_ARGUMENT',
-  AUTH_FAILED: 'UNAUTHENTICATED',
-  TLS_FAILED: 'UNAVAILABLE',
-  NO_BROKER: 'UNAVAILABLE',
-  NO_CLUSTER: 'UNAVAILABLE',
-}
-
-function explained(error: unknown): unknown {
-  if (!(error instanceof TransportError)) return error
-  const { code, message } = error
-  const retryable = code === 'NO_BROKER' || code === 'NO_CLUSTER'
-  return new FlotillaError({ code: CODES[code], message, outcome: 'none', retryable }, { cause: error })
-}
-
 export async function connectOverNats(url: string, options: ConnectOptions): Promise<Client> {
   return await openClient(url, options).catch((error: unknown) => {
-    throw explained(error)
+    throw publicBrokerError(error)
   })
 }
 

@@ -30,7 +30,9 @@ export async function openResources(composition: Composition): Promise<Resources
   const { id, clock, shared } = options
   // Connect to the broker in parallel with opening the log and the data.
   const probeOpening = shared?.openProbeTransport()
-  closers.add(async () => (await probeOpening?.catch(() => undefined))?.close())
+  // The broker can reject the connection long before `startStore` awaits it and reports the failure.
+  const probeIfOpened = probeOpening?.catch(() => undefined)
+  closers.add(async () => (await probeIfOpened)?.close())
   const log = storage.openLog()
   closers.add(() => log.close())
   const data = await openDataStore({

@@ -1,10 +1,13 @@
 /** `startStore`: validation, cleanup, local shards, and growing from one store to a replicated cluster. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
+import { once } from 'node:events'
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { type AddressInfo, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { type TestContext, test } from 'node:test'
+import { TLSSocket } from 'node:tls'
 import { promisify } from 'node:util'
 import { startBroker } from '../../src/broker/index.ts'
 import { HttpClient } from '../../src/client/index.ts'
@@ -21,6 +24,7 @@ import { type Config, loadSettings } from '../../src/server/config/index.ts'
 import { startNode } from '../../src/server/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { freePort } from '../../tools/dev/cluster/ports.ts'
+import { SERVER } from '../support/certificates.ts'
 import { inlineProgram } from '../support/places.ts'
 
 /** Fails to compile if the configuration has a setting that `StoreSettings` lacks. */
@@ -111,6 +115,32 @@ test('a store leaves its process unchanged, and releases everything after failed
     console.log('done')`
   const env = { ...process.env, FLOTILLA_STORE__ID: 'ignored' }
   const output = await promisify(execFile)(process.execPath, inlineProgram(program), { env, timeout: WAIT_MS })
+  assert.deepEqual(output, { stdout: 'done\n', stderr: '' })
+})
+
+test('a broker that rejects the connection fails the start, and not the process', async (t) => {
+  const { settings } = await setUp(t)
+  const guarded = await startBroker({ host: '127.0.0.1', port: 0, auth: { user: 'u', password: 'right' } })
+  t.after(() => guarded.stop())
+  // Like nats-server, it greets in plain text and then begins TLS.
+  const encrypted = createServer((socket) => {
+    socket.write('INFO {"tls_required":true}\r\n')
+    new TLSSocket(socket, { isServer: true, ...SERVER }).on('error', () => socket.destroy())
+  })
+  await once(encrypted.listen(0, '127.0.0.1'), 'listening')
+  t.after(() => encrypted.close())
+  const program = `
+    import assert from 'node:assert/strict'
+    import { startStore } from './src/index.ts'
+    const options = { ...${JSON.stringify({ ...settings('s1'), cluster: ALONE })}, logger: { log() {} } }
+    const start = (server, password) =>
+      startStore({ ...options, transport: { servers: [server], embedded: false, user: 'u', password } })
+    await assert.rejects(start('${guarded.url}', 'wrong'), { name: 'FlotillaError', code: 'UNAUTHENTICATED' })
+    const untrusted = { name: 'FlotillaError', code: 'UNAVAILABLE', retryable: false }
+    await assert.rejects(start('tls://127.0.0.1:${(encrypted.address() as AddressInfo).port}', 'right'), untrusted)
+    await (await start('${guarded.url}', 'right')).close()
+    console.log('done')`
+  const output = await promisify(execFile)(process.execPath, inlineProgram(program), { timeout: WAIT_MS })
   assert.deepEqual(output, { stdout: 'done\n', stderr: '' })
 })
 

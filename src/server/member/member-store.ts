@@ -2,6 +2,7 @@
 import { invalidArgument, RouterClient, throwIfAborted } from '../../client/index.ts'
 import { toMachineTable } from '../../executor/index.ts'
 import { storeFailed } from '../../store/index.ts'
+import { publicBrokerError } from '../broker-error.ts'
 import { loadSettings, resolvePaths } from '../config/index.ts'
 import { keepAlive, publicStartError } from '../runtime/embedding.ts'
 import { type RunningStore, startNode } from '../start-node.ts'
@@ -39,7 +40,7 @@ export async function startMember(
     // The cause of the failed start takes precedence over an error during the cleanup.
     await running?.stop().catch(() => {})
     release()
-    throw publicStartError(error)
+    throw publicStartError(publicBrokerError(error))
   }
 }
 

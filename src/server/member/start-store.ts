@@ -8,8 +8,9 @@ import type { EmbeddedStore, StartStoreOptions } from './types.ts'
  * Starts a cluster member in this process, and resolves when it is ready, which requires a quorum of the cluster.
  * Environment variables are not read.
  *
- * Rejects with INVALID_ARGUMENT before creating any file, with STORE_LOCKED if the directory or id is in use, and with
- * ABORTED if `signal` aborts. A failed start releases all its resources.
+ * Rejects with INVALID_ARGUMENT before creating any file, with STORE_LOCKED if the directory or id is in use, with
+ * UNAUTHENTICATED if the broker rejects the credentials, with UNAVAILABLE if TLS to the broker fails, and with ABORTED if
+ * `signal` aborts. A failed start releases all its resources.
  * @example
  * const store = await startStore({
  *   cluster: { id: 'shop', bootstrap: { stores: ['a', 'b', 'c'] } },
