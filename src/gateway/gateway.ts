@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { getRequestListener } from '@hono/node-server'
 import { MemoryBudget, Shares, silentEvents, silentTracer } from '../base/index.ts'
-import { draining } from '../protocol/index.ts'
+import { draining, type TokenPolicy } from '../protocol/index.ts'
 import { createApp, type GatewayApp } from './app.ts'
 import { pause } from './delays.ts'
 import { HotRoutes } from './fast-path/hot-routes.ts'
@@ -27,6 +27,8 @@ export interface Gateway {
   /** `host:port`, as others reach it. Empty without a listener. */
   readonly address: string
   readonly inflight: number
+  /** Undefined if it has neither tokens nor a listener, so that its application controls access. */
+  readonly tokenPolicy: TokenPolicy | undefined
   /** The certificates in use. */
   readonly tls: GatewayTls | undefined
   /** Serves a request whose path is relative to the gateway's root. `bindings` are those of `@hono/node-server`. */
@@ -90,6 +92,7 @@ class RunningGateway implements Gateway {
       waits: new Set(),
       shares: { watches: new Shares(), waits: new Shares() },
       configuredTokens: () => this.#authentication.configured,
+      tokenPolicy: () => tokenPolicyOf(options, this.#authentication.configured),
     }
     this.#set = new ExchangeSet(options.clock, limits, options.memory ?? new MemoryBudget(options.clock).requests)
     const [services, set] = [this.#services, this.#set]
@@ -125,6 +128,10 @@ class RunningGateway implements Gateway {
     if (!this.#draining) return await this.#app.fetch(request, { exchange, response })
     exchange.sendError(draining())
     return await response
+  }
+
+  get tokenPolicy(): TokenPolicy | undefined {
+    return this.#services.tokenPolicy()
   }
 
   get inflight(): number {
@@ -192,6 +199,12 @@ class RunningGateway implements Gateway {
 
 const DRAIN_POLL_MS = 10
 const NO_SLOW_LOG: SlowPort = { afterMs: Number.POSITIVE_INFINITY, keepsKeys: false, take() {} }
+
+function tokenPolicyOf(options: GatewayOptions, tokens: readonly AccessToken[]): TokenPolicy | undefined {
+  if (tokens.length > 0) return 'required'
+  if (options.listen === undefined) return undefined
+  return options.allowAnonymous === true || options.tls?.ca !== undefined ? 'waived' : 'missing'
+}
 
 /** A random prefix and a counter: cheap, and almost certainly unique in the cluster. */
 function requestIds(options: GatewayOptions): () => string {

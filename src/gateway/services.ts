@@ -2,6 +2,7 @@
  * What every exchange of one gateway shares.
  */
 import type { Clock, EventSink, Logger, Random, Shares, Tracer } from '../base/index.ts'
+import type { TokenPolicy } from '../protocol/index.ts'
 import type { Router } from '../router/index.ts'
 import type { SlowPort } from './http/slow-request.ts'
 import type { AccessToken } from './middleware/access.ts'
@@ -27,6 +28,7 @@ export interface Services {
   /** Sixteen hex digits, not all zero. */
   readonly nextSpanId: () => string
   readonly configuredTokens: () => readonly AccessToken[]
+  readonly tokenPolicy: () => TokenPolicy | undefined
   readonly isDraining: () => boolean
   /** Called when draining starts, to end open streams. */
   readonly drains: Set<() => void>

@@ -58,6 +58,7 @@ export type {
   StoreHeartbeat,
   StoreHeartbeatResponse,
   StoreTime,
+  TokenPolicy,
 } from './cluster/reports.ts'
 export { mapTagOf } from './cluster/reports.ts'
 export type { CompactStoreReply } from './cluster/store-compaction.ts'

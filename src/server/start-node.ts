@@ -286,6 +286,7 @@ async function openGateway(served: Served, gatewayOptions: ReturnType<typeof gat
     recall: diagnostics.query,
   })
   gateway = opened
+  node.store.conditions.tokenPolicy = () => opened.tokenPolicy
   followCluster(opened, settings)
   return opened
 }

@@ -254,3 +254,19 @@ test('differing configurations are a finding that does not block a rolling resta
     [true, ['settings-differ', 'placement.replicas']],
   )
 })
+
+test('a gateway without tokens is a finding only beside one that is known to require them', () => {
+  const findingsOf = (policies: readonly StoreState['tokenPolicy'][], storeless?: StoreState['tokenPolicy']) => {
+    const state = stateOf(['abc'], 'abc', [])
+    const stores = state.stores.map((store, index) => ({ ...store, tokenPolicy: policies[index] }))
+    const observer = { ...state.observer, ...(storeless && { id: 'gateway', hasStore: false, tokenPolicy: storeless }) }
+    const { ok, findings } = evaluateHealth({ ...state, stores, observer })
+    return [ok, ...findings.map(({ code, subject }) => `${code} ${subject}`)]
+  }
+  assert.deepEqual(findingsOf(['required', 'missing', undefined]), [false, 'tokens-missing s-b'])
+  assert.deepEqual(findingsOf(['required', 'waived', 'required']), [true, 'tokens-waived s-b'])
+  assert.deepEqual(findingsOf(['required', undefined, undefined]), [true])
+  assert.deepEqual(findingsOf(['missing', 'waived', undefined]), [true])
+  assert.deepEqual(findingsOf(['required'], 'missing'), [false, 'tokens-missing gateway'])
+  assert.deepEqual(findingsOf(['missing'], 'required'), [false, 'tokens-missing s-a'])
+})

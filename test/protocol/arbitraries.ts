@@ -624,6 +624,7 @@ export const coldReply: fc.Arbitrary<Reply> = fc.oneof(
         notReady: fc.array(fc.string()),
         disk,
         isSized: fc.boolean(),
+        tokenPolicy: fc.constantFrom('required', 'waived', 'missing'),
       }),
       shards: fc
         .tuple(

@@ -1,6 +1,7 @@
 /** `startStore`: validation, cleanup, local shards, and growing from one store to a replicated cluster. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
+import { hash } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
@@ -11,6 +12,7 @@ import { TLSSocket } from 'node:tls'
 import { promisify } from 'node:util'
 import { startBroker } from '../../src/broker/index.ts'
 import { HttpClient } from '../../src/client/index.ts'
+import type { StatusDocument } from '../../src/gateway/documents/index.ts'
 import {
   createEvents,
   type EmbeddedStore,
@@ -142,6 +144,28 @@ test('a broker that rejects the connection fails the start, and not the process'
     console.log('done')`
   const output = await promisify(execFile)(process.execPath, inlineProgram(program), { timeout: WAIT_MS })
   assert.deepEqual(output, { stdout: 'done\n', stderr: '' })
+})
+
+test('the status names a store that listens without tokens, but not one without a listener', async (t) => {
+  const { start } = await setUp(t)
+  const listen = '127.0.0.1:0'
+  const tokens = [{ name: 'admin', role: 'admin', hash: `sha256:${hash('sha256', 'secret')}` }] as const
+  const [guarded] = await Promise.all([
+    start('s1', { gateway: { listen, tokens } }),
+    start('s2', { gateway: { listen } }),
+    start('s3', { gateway: { allowAnonymous: true } }),
+  ])
+  const findings = await poll('every store responds', WAIT_MS, async () => {
+    const response = await fetch(`http://${guarded.address}/admin/status`, {
+      headers: { authorization: 'Bearer secret' },
+    })
+    const status = (await response.json()) as StatusDocument
+    return status.stores.up === 3 && status.findings?.filter(({ code }) => code.startsWith('tokens-'))
+  })
+  assert.deepEqual(
+    findings.map(({ code, subject }) => [code, subject]),
+    [['tokens-missing', 's2']],
+  )
 })
 
 test('local shards follow splits, leader transfers and moves', async (t) => {

@@ -1,6 +1,6 @@
 /** The input of the health model: what one process could learn about the cluster. */
 import type { Replica, Shard, ShardId, ShardMap, StoreId } from '../../../shard-map/index.ts'
-import type { Condition, ConsistencyDocument, PlacementStatus } from '../../protocol/index.ts'
+import type { Condition, ConsistencyDocument, PlacementStatus, TokenPolicy } from '../../protocol/index.ts'
 import type {
   BackupDocument,
   FeedDocument,
@@ -31,11 +31,13 @@ export interface ClusterState {
     readonly network: Omit<StoreNetworkDocument, 'store'> | undefined
     /** The conditions of a storeless gateway. */
     readonly conditions: readonly Condition[]
+    readonly tokenPolicy?: TokenPolicy | undefined
   }
 }
 
 export interface StoreState extends Pick<StoreDocument, 'answers' | 'labels' | 'disk'> {
   readonly id: StoreId
+  readonly tokenPolicy?: TokenPolicy | undefined
   readonly conditions: readonly Condition[]
 }
 

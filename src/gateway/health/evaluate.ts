@@ -34,6 +34,7 @@ export function evaluateHealth(state: ClusterState) {
     ...(state.movements ?? []).flatMap(decommissionFindings),
     ...state.backups.flatMap(backupFindings),
     ...state.feeds.flatMap(feedFindings),
+    ...tokenFindings(state),
     ...labelFindings(state),
     ...(state.driver?.differingSettings ?? []).map(settingFinding),
   ]
@@ -111,6 +112,18 @@ function networkFindings({ network }: ClusterState): FindingDocument[] {
     const cut = peers.filter((peer) => !peer.reachable && responding.has(peer.store)).map((peer) => peer.store)
     if (cut.length > 0) findings.push(finding('peer-unreachable', store, `${store} does not reach ${listed(cut)}`))
     return findings
+  })
+}
+
+/** Stores of earlier releases report no policy, and count for neither side. */
+function tokenFindings({ stores, observer }: ClusterState): FindingDocument[] {
+  const gateways = observer.hasStore ? stores : [...stores, observer]
+  const guarded = gateways.find(({ tokenPolicy }) => tokenPolicy === 'required')
+  if (guarded === undefined) return []
+  return gateways.flatMap(({ id, tokenPolicy }) => {
+    if (tokenPolicy === undefined || tokenPolicy === 'required') return []
+    const message = `${id} serves clients without a token, although ${guarded.id} requires one`
+    return finding(tokenPolicy === 'missing' ? 'tokens-missing' : 'tokens-waived', id, message)
   })
 }
 

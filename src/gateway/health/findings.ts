@@ -54,6 +54,14 @@ export const FINDINGS = {
   'machine-failing': ['warning', "The store's log has the cause. Fix the machine, or the commands that it receives."],
   'certificate-expiring': ['warning', 'Replace the certificate, and reload or restart the process.'],
   'certificate-expired': ['critical', 'Replace the certificate, and reload or restart the process.'],
+  'tokens-missing': [
+    'warning',
+    'Give it the same `gateway.tokens`, and reload or restart it. If this is intended, set `gateway.allowAnonymous: true`.',
+  ],
+  'tokens-waived': [
+    'info',
+    'Its clients have full access. Unless this is intended, give it the same `gateway.tokens`.',
+  ],
   'slow-network': ['warning', "Check that each store can reach a nearby broker, and the brokers' routes."],
   'backup-stale': ['warning', 'Check the backup process and its storage.'],
   'feed-failing': ['warning', "Check the broker's permissions and the feed's stream. The feed resumes by itself."],

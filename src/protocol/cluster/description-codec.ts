@@ -33,6 +33,7 @@ import type {
 /** Append only: values are encoded as indexes into these lists. */
 const ROLES = ['voter', 'learner'] as const
 const STATES = ['probe', 'replicate', 'snapshot'] as const
+const TOKEN_POLICIES = ['required', 'waived', 'missing'] as const
 const LIVENESS = ['up', 'suspect', 'down'] as const
 
 export function descriptionToPlain(reply: Reply & { kind: 'describe' }): readonly unknown[] {
@@ -50,6 +51,7 @@ export function descriptionToPlain(reply: Reply & { kind: 'describe' }): readonl
       diskToPlain(store.disk),
       store.isSized ?? true,
       store.conditions?.map(({ code, detail, shards = [] }) => [code, detail, shards]) ?? null,
+      store.tokenPolicy === undefined ? null : TOKEN_POLICIES.indexOf(store.tokenPolicy),
     ],
     reply.shards.map(shardDescriptionToPlain),
     (reply.followed ?? []).map(({ shard, term, commitIndex, appliedIndex, size, leaderlessMs }) => [
@@ -117,6 +119,7 @@ function readStoreDescription(fields: FieldReader): StoreDescription {
     disk: readDisk(fields),
     isSized: fields.optional(() => fields.flag()) ?? true,
     ...fields.optional(() => ({ conditions: fields.list(readCondition) })),
+    ...fields.optional(() => ({ tokenPolicy: fields.choice(TOKEN_POLICIES) })),
   }
 }
 

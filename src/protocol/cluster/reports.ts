@@ -57,7 +57,12 @@ export interface Condition {
   readonly shards?: readonly ShardId[]
 }
 
+/** Whether a gateway requires tokens. `waived` means that it allows anonymous clients or verifies certificates instead. */
+export type TokenPolicy = 'required' | 'waived' | 'missing'
+
 export interface StoreDescription {
+  /** Omitted by older releases, and by a store that serves no HTTP clients. */
+  readonly tokenPolicy?: TokenPolicy
   /** Omitted by older releases. */
   readonly conditions?: readonly Condition[]
   readonly info: StoreInfo

@@ -87,7 +87,9 @@ function describeStore(store: RequestContext): StoreDescription {
       lag[member.store] = (lag[member.store] ?? 0) + Math.max(0, behind)
     }
   }
+  const tokenPolicy = store.conditions.tokenPolicy?.()
   return {
+    ...(tokenPolicy && { tokenPolicy }),
     info: store.options.info,
     replicas: store.replicas.size,
     leaders,

@@ -1,5 +1,5 @@
 /** Collects the problems that a store reports about itself. Reading them needs no disk access. */
-import type { Condition } from '../../protocol/index.ts'
+import type { Condition, TokenPolicy } from '../../protocol/index.ts'
 import { UNKNOWN_GROUP } from '../../storage/index.ts'
 import type { FailureStreak } from '../snapshots/failure-streak.ts'
 import type { StoreContext } from '../turn/store-context.ts'
@@ -14,6 +14,8 @@ type Observed = Pick<StoreContext, 'options' | 'damaged'> & { readonly disk: Dis
 export class Conditions {
   /** The composition root adds the components outside the store. */
   readonly sources: (() => readonly Condition[])[] = []
+  /** Set if the store has a gateway. It is a problem only in comparison with other stores. */
+  tokenPolicy: (() => TokenPolicy | undefined) | undefined
   readonly #store: Observed
   readonly #snapshots: readonly FailureStreak[]
   readonly #delays = new Growth()

@@ -6,7 +6,6 @@
 import type { Shard, ShardMap, StoreInfo } from '../../../../shard-map/index.ts'
 import { isError } from '../../../base/index.ts'
 import {
-  type Condition,
   type ConsistencyDocument,
   FlotillaError,
   inconsistencyDocuments,
@@ -17,7 +16,7 @@ import type { CallOptions, ShardLeadership } from '../../../router/index.ts'
 import { pause } from '../../delays.ts'
 import type { OperatorsDocument, StatusDocument, StoreDocument, StoreNetworkDocument } from '../../documents/index.ts'
 import { fetchBackups } from '../../health/backups.ts'
-import { allShards, type ClusterState } from '../../health/cluster-state.ts'
+import { allShards, type ClusterState, type StoreState } from '../../health/cluster-state.ts'
 import { leaderZoneIn } from '../../health/labels.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import type { GatewayOptions } from '../../options.ts'
@@ -58,7 +57,7 @@ async function queryStore(
   exchange: Inquiry,
   { map, placement }: ClusterView,
   info: StoreInfo,
-): Promise<{ readonly document: StoreDocument; readonly conditions: readonly Condition[] }> {
+): Promise<{ readonly document: StoreDocument } & Pick<StoreState, 'conditions' | 'tokenPolicy'>> {
   const reported = placement?.stores.find((store) => store.id === info.id)
   // Querying these stores would only wait for the timeout.
   const isSilent = info.state === 'gone' || info.state === 'registered' || reported?.liveness === 'down'
@@ -66,7 +65,8 @@ async function queryStore(
   const description = isSilent
     ? undefined
     : await unlessUnreachable(exchange.services.router.admin.describeStore(info.id, partOptions(exchange, timeoutMs)))
-  return { document: storeShape(info, map, reported, description), conditions: description?.conditions ?? [] }
+  const { conditions = [], tokenPolicy } = description ?? {}
+  return { document: storeShape(info, map, reported, description), conditions, tokenPolicy }
 }
 
 export function viewStores(exchange: Inquiry, view: ClusterView): Promise<StoreDocument[]> {
@@ -85,7 +85,7 @@ export async function viewStatus(exchange: Inquiry, options: GatewayOptions): Pr
     // The status must be available even if the shard with these keys is damaged.
     fetchBackups(exchange.services.router, view.map, partOptions(exchange, DEGRADED_TIMEOUT_MS)).catch(() => undefined),
   ])
-  const stores = queried.map(({ document, conditions }) => ({ ...document, conditions }))
+  const stores = queried.map(({ document, ...reported }) => ({ ...document, ...reported }))
   const { operators = [], movements } = (listed ?? {}) as Partial<OperatorsDocument>
   const running = listed === undefined ? undefined : operators.filter(({ state }) => state === 'running').length
   const network = options.network?.()
@@ -106,6 +106,7 @@ export async function viewStatus(exchange: Inquiry, options: GatewayOptions): Pr
       hasStore: options.hasStore !== false,
       network,
       conditions: options.conditions?.() ?? [],
+      tokenPolicy: exchange.services.tokenPolicy(),
     },
   }
   return statusShape(options.version, state, stores, shards, view.placement, running)
