@@ -96,6 +96,39 @@ test('flags become settings, -c names the file, and --set takes precedence', asy
   assert.match(ran.stderr, /^warning: --token-hash: .*unencrypted/)
 })
 
+test('the commands for the other members yield the same access settings', async (t) => {
+  const folder = folderOf(t)
+  const words = `--bootstrap s1,s2 --token-hash ${HASH} --allow-anonymous --set gateway.tls.certFile=/tls/a.crt
+    --set gateway.tls.keyFile=/tls/a.key --set transport.tls.caFile=/tls/ca.crt --set raft.tickMs=20 --set store.id=s1`
+  const { others, notes } = JSON.parse((await run(['init', `${folder}/s1.yaml`, ...words.split(/\s+/)])).stdout)
+  assert.deepEqual([others.length, notes], [1, []])
+  assert.equal((await run(others[0].replaceAll("'", '').split(' ').slice(1))).exitCode, 0)
+  const [first, second] = [configOf(`${folder}/s1.yaml`), configOf(`${folder}/s2.yaml`)]
+  assert.deepEqual([second.store.id, second.gateway.listen.port, second.gateway.tokens.length], ['s2', 8081, 1])
+  assert.deepEqual(
+    { ...second, store: first.store, gateway: { ...second.gateway, listen: first.gateway.listen } },
+    first,
+  )
+})
+
+test('the commands for the other members name secrets and per-store values without printing them', async (t) => {
+  const cases = [
+    ['--nats nats://u:hidden@127.0.0.1', '--nats NATS_SERVERS'],
+    ['--set transport.servers=nats://hidden@127.0.0.1', 'transport.servers=TRANSPORT_SERVERS'],
+    ['--set transport.user=u --set transport.password=hidden', 'transport.password=TRANSPORT_PASSWORD'],
+    [`--set transport.clusterKey=${'hidden'.repeat(6)}`, 'transport.clusterKey=TRANSPORT_CLUSTER_KEY'],
+    ['--set transport.tls.cert=public --set transport.tls.key=hidden', 'transport.tls.key=TRANSPORT_TLS_KEY'],
+    ['--set transport.tls={"cert":"public","key":"hidden"}', 'transport.tls=TRANSPORT_TLS'],
+    ['--dir /hidden --label zone=hidden --set storage.logDir=/hidden-log', '--dir, --label, --set storage.logDir'],
+  ] as const
+  for (const [words, expected] of cases) {
+    const ran = await run(['init', `${folderOf(t)}/s1.yaml`, '--bootstrap', 's1,s2', ...words.split(' ')], ON_TERMINAL)
+    assert.ok(ran.stdout.includes(expected), ran.stdout + ran.stderr)
+    assert.match(ran.stdout, /^(Replace|Add) /m)
+    assert.doesNotMatch(ran.stdout, /hidden/)
+  }
+})
+
 test('overwrites an existing file only with --force', async (t) => {
   const folder = folderOf(t)
   const file = path.join(folder, 'flotilla.yaml')

@@ -1,6 +1,5 @@
-/** Maps the flags of `flotilla init` to settings and back, and builds the commands for the other initial members. */
-import type { Config } from '../../../src/server/config/index.ts'
-import { shellWord, UsageError } from '../../cli/index.ts'
+/** Maps the flags of `flotilla init` to settings and back. */
+import { UsageError } from '../../cli/index.ts'
 
 export interface InitFlags {
   readonly config?: string
@@ -67,7 +66,7 @@ export function textsOf(flags: InitFlags): Readonly<Record<string, string>> {
   return Object.fromEntries([...texts, ...flags.set.map(pairOf('--set'))])
 }
 
-function pairOf(flag: string): (word: string) => [string, string] {
+export function pairOf(flag: string): (word: string) => [string, string] {
   return (word) => {
     const equals = word.indexOf('=')
     if (equals > 0) return [word.slice(0, equals), word.slice(equals + 1)]
@@ -82,33 +81,5 @@ export function withFlagNames(sentence: string): string {
   return sentence.replace(/^--set ([A-Za-z.]+):/, (whole, name: string) => {
     const flag = FLAGS[name]
     return flag === undefined ? whole : `${flag}:`
-  })
-}
-
-/** Returns the `init` arguments for each other initial member. */
-export function otherStores({ cluster, store, gateway }: Config, file: string, flags: InitFlags): readonly string[] {
-  const { stores } = cluster.bootstrap
-  const place = stores.indexOf(store.id)
-  if (place < 0 || cluster.join) return []
-  const { host, port, text } = gateway.listen
-  const isHere = host === 'localhost' || host === '::1' || host.startsWith('127.')
-  const shared: readonly (readonly [string, string | undefined])[] = [
-    ['--cluster', flags.cluster],
-    ['--bootstrap', flags.bootstrap ?? stores.join(',')],
-    ['--replicas', flags.replicas],
-    ['--shards', flags.shards],
-    // Do not print credentials.
-    ['--nats', flags.nats?.includes('@') === true ? 'NATS_SERVERS' : flags.nats],
-    ['--embedded', flags.embedded],
-  ]
-  const folder = /^(.*[/\\])?/.exec(file)?.[0] ?? ''
-  return stores.flatMap((id, other) => {
-    if (other === place) return []
-    // Stores on one machine need distinct ports and files. The address of a remote store is not known here.
-    const listen = isHere ? text.replace(/[0-9]+$/, String(port + (port === 0 ? 0 : other - place))) : 'HOST:PORT'
-    const options = [['--id', id], ...shared, ['--listen', listen]].flatMap(([name, value]) =>
-      name === undefined || value === undefined ? [] : [name, shellWord(value)],
-    )
-    return [[...(isHere ? [shellWord(`${folder}${id}.yaml`)] : [shellWord(file)]), ...options].join(' ')]
   })
 }
