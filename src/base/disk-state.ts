@@ -7,6 +7,8 @@
  * - `filling`: usage exceeds the first warning threshold.
  * - `full`: free space is below the reserve, which is kept for the log, flushes, compaction and deletes.
  * - `exhausted`: half of the reserve is used. The rest is kept for freeing space.
+ *
+ * A disk enters the last two earlier if the engine's pending compaction needs more. See `diskThresholds`.
  */
 export const DISK_STATES = ['ample', 'filling', 'full', 'exhausted'] as const
 

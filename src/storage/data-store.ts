@@ -282,6 +282,11 @@ export interface DataStore {
   /** The most disk space that the running compaction takes until it ends, or 0. Omits the engine's own compactions. */
   readonly compactingBytes: number
   /**
+   * The free space that LevelDB still needs to store the unflushed writes and to merge level 0, or 0 on other engines.
+   * It is a quick estimate unless it comes close to `availableBytes`. Never rejects.
+   */
+  pendingCompactionBytes(availableBytes: number): Promise<number>
+  /**
    * Exports a group's range and state from one point in time, after a flush. The exported state may be newer than the
    * caller's, so the caller must cancel if its range differs from the requested one.
    */

@@ -27,12 +27,14 @@ export { engineOfDirectory } from './directory/directory-engine.ts'
 export { DiskProbe, type DiskRole } from './directory/disk-probe.ts'
 export {
   assessDisk,
+  type CompactionSpace,
   DISK_LIMITS_DEFAULT,
   type DiskAmount,
   type DiskAssessment,
   type DiskLimits,
   type DiskSpace,
   diskSpaceOf,
+  diskThresholds,
   reserveBytes,
   UNKNOWN_DISK,
 } from './directory/disk-space.ts'

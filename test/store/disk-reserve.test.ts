@@ -110,6 +110,40 @@ test('a running compaction may use half of the reserve without blocking writes',
   })
 })
 
+test('above the reserve, writes that add data are rejected while the pending compaction lacks room', async () => {
+  const disks = new Disks()
+  await TestCluster.with({ ...disks.options, stores: 1, shards: 1 }, async (cluster) => {
+    const { client } = cluster
+    const { options, disk } = cluster.store('s1')
+    let pendingBytes = 0
+    options.data.pendingCompactionBytes = async () => pendingBytes
+    assert.equal(disk.headroomBytes, AMPLE - GiB)
+    await client.put('a', 'one')
+
+    pendingBytes = AMPLE - GiB / 4
+    await settled(cluster, 'full', 's1')
+    assert.equal(Math.round(disk.headroomBytes), Math.round(GiB / 4 - GiB / 3))
+    await assert.rejects(client.put('b', 'two'), isDiskFull)
+    await client.del('a')
+    pendingBytes = AMPLE
+    await settled(cluster, 'exhausted', 's1')
+
+    pendingBytes = 0
+    await settled(cluster, 'ample', 's1')
+    await client.put('b', 'two')
+  })
+})
+
+test('each flush measures the disk', async () => {
+  const disks = new Disks()
+  await TestCluster.with({ ...disks.options, stores: 1, shards: 1 }, async (cluster) => {
+    await cluster.client.put('a', 'one')
+    disks.set(2 * GiB, 's1')
+    await cluster.ask('s1', { kind: 'upkeep', compact: undefined })
+    assert.equal(cluster.store('s1').disk.figures?.availableBytes, 2 * GiB)
+  })
+})
+
 test('one full store does not block writes; it remains a member and catches up later', async () => {
   const disks = new Disks()
   await TestCluster.with({ ...disks.options, shards: 1 }, async (cluster) => {

@@ -56,15 +56,34 @@ export function reserveBytes({ reserve }: DiskLimits, capacityBytes: number): nu
   return 'bytes' in reserve ? reserve.bytes : capacityBytes * reserve.share
 }
 
-/**
- * `before` is the previous result, which persists until the disk has clearly improved. A compaction may borrow
- * `compactingBytes` from the first half of the reserve without making the disk `full`.
- */
+/** The temporary space of compactions. See `DataStore.compactingBytes` and `DataStore.pendingCompactionBytes`. */
+export interface CompactionSpace {
+  readonly compactingBytes: number
+  readonly pendingBytes: number
+}
+
+const NO_COMPACTIONS: CompactionSpace = { compactingBytes: 0, pendingBytes: 0 }
+
+/** The shares of the reserve that stay free beside a pending compaction, for the writes until the next measurement. */
+const PENDING_MARGIN = { full: 1 / 3, exhausted: 1 / 8 }
+
+/** The free space below which a disk enters each state. Writes that add data are rejected from `full` on. */
+export function diskThresholds(
+  reserve: number,
+  { compactingBytes, pendingBytes }: CompactionSpace,
+): { readonly full: number; readonly exhausted: number } {
+  const exhausted = Math.max(reserve / 2, pendingBytes + PENDING_MARGIN.exhausted * reserve)
+  // A requested compaction may borrow from the first half of the reserve.
+  const full = Math.max(reserve - compactingBytes, pendingBytes + PENDING_MARGIN.full * reserve, exhausted)
+  return { full, exhausted }
+}
+
+/** `before` is the previous result, which persists until the disk has clearly improved. */
 export function assessDisk(
   space: DiskSpace,
   limits: DiskLimits,
   before: DiskAssessment,
-  compactingBytes = 0,
+  compactions = NO_COMPACTIONS,
 ): DiskAssessment {
   const { capacityBytes, availableBytes } = space
   const reserve = reserveBytes(limits, capacityBytes)
@@ -72,8 +91,9 @@ export function assessDisk(
   const used = 1 - availableBytes / capacityBytes
   const passed = limits.warnAt.filter((mark) => used >= (mark <= before.mark ? mark - MARK_RELIEF : mark))
   const mark = Math.max(0, ...passed)
-  if (isBelow(reserve / 2, before.state === 'exhausted')) return { state: 'exhausted', mark }
   const wasFull = isBelowReserve(before.state)
-  if (isBelow(wasFull ? reserve : reserve - compactingBytes, wasFull)) return { state: 'full', mark }
+  const { full, exhausted } = diskThresholds(reserve, wasFull ? { ...compactions, compactingBytes: 0 } : compactions)
+  if (isBelow(exhausted, before.state === 'exhausted')) return { state: 'exhausted', mark }
+  if (isBelow(full, wasFull)) return { state: 'full', mark }
   return { state: mark > 0 ? 'filling' : 'ample', mark }
 }

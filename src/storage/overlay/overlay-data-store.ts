@@ -407,6 +407,10 @@ export class OverlayDataStore implements DataStore {
     return this.#reclaimer.compactingBytes
   }
 
+  async pendingCompactionBytes(availableBytes: number): Promise<number> {
+    return (await this.#parts.level?.pendingCompactionBytes(this.overlayBytes, availableBytes)) ?? 0
+  }
+
   get bulk(): BulkWork {
     return this.#parts.runner
   }

@@ -1,14 +1,17 @@
 /**
- * Measures disk usage once per second and emits events at the thresholds. If usage cannot be measured, as for an
- * in-memory store, the state is `ample`. `DiskReserve` acts on the state. The monitor also runs the `StallDetector`.
+ * Measures disk usage and emits events at the thresholds. It measures once per second, and at each flush, because a bulk
+ * load can use up a small reserve within a second. If usage cannot be measured, as for an in-memory store, the state is
+ * `ample`. `DiskReserve` acts on the state. The monitor also runs the `StallDetector`.
  */
 import { alignedDelayMs, type DiskState, type DiskStats, isBelowReserve, type Timer } from '../../base/index.ts'
 import {
   assessDisk,
+  type CompactionSpace,
   type DataStore,
   type DiskAssessment,
   type DiskLimits,
   type DiskSpace,
+  diskThresholds,
   reserveBytes,
   UNKNOWN_DISK,
 } from '../../storage/index.ts'
@@ -20,7 +23,7 @@ export interface DiskMonitorOptions extends StallDetectorOptions {
   /** Must resolve with undefined instead of rejecting. Absent if there is no disk. */
   readonly diskSpace?: (() => Promise<DiskSpace | undefined>) | undefined
   readonly diskLimits: DiskLimits
-  readonly data: Pick<DataStore, 'compactingBytes'>
+  readonly data: Pick<DataStore, 'compactingBytes' | 'pendingCompactionBytes'>
 }
 
 export class DiskMonitor {
@@ -32,6 +35,7 @@ export class DiskMonitor {
   #assessment: DiskAssessment = UNKNOWN_DISK
   /** Defined while `#figures` describe the log disk. */
   #dataFigures: DiskStats | undefined
+  #headroomBytes = Number.POSITIVE_INFINITY
   #timer: Timer | undefined
   #stopped = false
 
@@ -65,23 +69,37 @@ export class DiskMonitor {
     return this.#assessment.state
   }
 
+  /** The space that the engine's disk can lose before writes that add data are rejected. Negative below that threshold. */
+  get headroomBytes(): number {
+    return this.#headroomBytes
+  }
+
   start(): void {
     this.#stalls.start()
+    void this.#measure()
+  }
+
+  /** Brings the next measurement forward, unless one is running. */
+  measure(): void {
+    if (this.#timer === undefined || this.#stopped) return
+    this.#timer.cancel()
+    void this.#measure()
+  }
+
+  async #measure(): Promise<void> {
     const { diskSpace, clock, data } = this.#options
     if (diskSpace === undefined) return
-    const reschedule = (): void => {
-      if (!this.#stopped) this.#timer = clock.after(alignedDelayMs(clock, INTERVAL_MS), measure)
-    }
-    const measure = (): void => {
-      // A compaction may start or end during the measurement.
-      const { compactingBytes } = data
-      void diskSpace().then((space) => {
-        // A failed measurement keeps the previous state.
-        if (space !== undefined && !this.#stopped) this.#take(space, Math.max(compactingBytes, data.compactingBytes))
-        reschedule()
-      })
-    }
-    measure()
+    this.#timer = undefined
+    // A compaction may start or end during the measurement.
+    const { compactingBytes } = data
+    // Before the disk. In the other order, the output of a compaction that ends in between would count twice.
+    const pendingBytes = await data.pendingCompactionBytes(this.dataFigures?.availableBytes ?? Number.POSITIVE_INFINITY)
+    const space = await diskSpace()
+    if (this.#stopped) return
+    this.#timer = clock.after(alignedDelayMs(clock, INTERVAL_MS), () => void this.#measure())
+    // A failed measurement keeps the previous state.
+    if (space === undefined) return
+    this.#take(space, { compactingBytes: Math.max(compactingBytes, data.compactingBytes), pendingBytes })
   }
 
   stop(): void {
@@ -90,15 +108,20 @@ export class DiskMonitor {
     this.#timer?.cancel()
   }
 
-  #take(space: DiskSpace, compactingBytes: number): void {
+  #take(space: DiskSpace, compactions: CompactionSpace): void {
     const { diskLimits } = this.#options
     const before = this.#assessment
     const { dataDisk } = space
-    const now = assessDisk(space, diskLimits, before, dataDisk === undefined ? compactingBytes : 0)
+    const engineDisk = dataDisk ?? space
+    // The log disk stands for the store, so it must also show what the engine's disk lacks.
+    const pendingBytes = compactions.pendingBytes - (engineDisk.availableBytes - space.availableBytes)
+    const now = assessDisk(space, diskLimits, before, dataDisk ? { compactingBytes: 0, pendingBytes } : compactions)
+    const { full } = diskThresholds(reserveBytes(diskLimits, engineDisk.capacityBytes), compactions)
+    this.#headroomBytes = engineDisk.availableBytes - full
     this.#assessment = now
     this.#figures = this.#figuresOf(space, now)
     this.#dataFigures =
-      dataDisk && this.#figuresOf(dataDisk, assessDisk(dataDisk, diskLimits, UNKNOWN_DISK, compactingBytes))
+      dataDisk && this.#figuresOf(dataDisk, assessDisk(dataDisk, diskLimits, UNKNOWN_DISK, compactions))
     this.#emitEvents(this.#figures, before, now)
     this.#onMeasured()
   }

@@ -9,6 +9,7 @@
  *    applies.
  * 3. If a shard has shrunk since, catching such a member up frees space. This is done for one shard at a time.
  *
+ * The same rules apply above the reserve while the engine's pending compaction lacks room (see `diskThresholds`).
  * The restrictions lift automatically when space returns. The placement driver also moves replicas and leaders away.
  */
 import type { StoreId } from '../../../shard-map/index.ts'

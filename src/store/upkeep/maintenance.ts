@@ -36,7 +36,7 @@ const LOG_UNFINISHED = `the Raft log still has garbage after ${LOG_COLLECTION_MS
 const STOPPING = 'the store is stopping'
 
 type Host = StoreContext & {
-  readonly disk: Pick<DiskMonitor, 'state' | 'figures' | 'dataFigures'>
+  readonly disk: Pick<DiskMonitor, 'state' | 'figures' | 'dataFigures' | 'measure'>
   readonly settings: Pick<SettingsCache, 'config'>
 }
 
@@ -238,6 +238,7 @@ export class Maintenance {
     const startedMs = clock.nowMs()
     const isLogGrowing = this.#logs.wantsFlush
     this.#logs.flushStarted()
+    this.#store.disk.measure()
     await data.flush()
     const durationMs = clock.nowMs() - startedMs
     this.#store.loop.stats.flushSeconds.observe(durationMs / 1000)

@@ -131,6 +131,26 @@ test('the merge of level 0 needs its whole size if that exceeds the usual overla
   assert((await store.diskBytes(ALL)) > before)
 })
 
+test('the pending compaction counts level 0, the memtable and the unflushed writes, less its output', async (t) => {
+  const directory = temporaryDirectory()
+  for (const suffix of 'ab') {
+    const earlier = await open(t, 'snappy', directory, MiB)
+    await put(earlier, suffix, 4, randomBytes).flush()
+    await earlier.close()
+  }
+  const store = await open(t, 'snappy', directory, MiB)
+  const pendingMiB = async (freeMiB = 0) => Math.round((await store.pendingCompactionBytes(freeMiB * MiB)) / MiB)
+  assert.equal(await pendingMiB(), 8)
+  put(store, 'c', 3, randomBytes)
+  assert.equal(await pendingMiB(), 8 + 2 * 3)
+  await store.flush()
+  assert.equal(await pendingMiB(), 8 + 3)
+  await fs.writeFile(path.join(directory, 'level', '999999.ldb'), Buffer.alloc(5 * MiB))
+  assert.equal(await pendingMiB(), 8 + 3 - 5)
+  // With ample space, two full memtables are assumed.
+  assert.equal(await pendingMiB(1_000), 8 + 2 * 16)
+})
+
 test("a compaction waits for the engine's own only while room is short and writes are accepted", async (t) => {
   const store = await open(t)
   await put(store, 'a', 1, randomBytes).flush()

@@ -145,6 +145,14 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
     breaks: 'freeing space does not reject writes',
   },
   {
+    id: 'accept writes while the pending compaction lacks room',
+    area: 'store',
+    file: 'src/storage/directory/disk-space.ts',
+    before: 'pendingBytes + PENDING_MARGIN.full * reserve',
+    after: '0',
+    breaks: "the engine's own compactions do not fill the disk",
+  },
+  {
     id: 'ignore the live data of the engine',
     area: 'space',
     file: RECLAIMER,

@@ -26,7 +26,13 @@ import type {
 import { engineError } from '../engine-error.ts'
 import { readAll } from '../read-all.ts'
 import { COMPRESSED_BLOCK_BYTES } from './block.ts'
-import { hasBacklog, level0Tables, topLevelBytes, transientTableBytes } from './compaction-space.ts'
+import {
+  hasBacklog,
+  level0Tables,
+  pendingCompactionBytes,
+  topLevelBytes,
+  transientTableBytes,
+} from './compaction-space.ts'
 import { type Coordinator, LocalCoordinator } from './coordinator.ts'
 import { type BatchHooks, type BatchOwner, LevelBatch, openBatch } from './level-batch.ts'
 import { type Level, LevelHandle } from './level-handle.ts'
@@ -89,6 +95,7 @@ export class LevelKvStore implements KvStore {
   readonly #verifier: ReadVerifier | undefined
   readonly #coordinator: LocalCoordinator | RemoteCoordinator
   readonly #reads: LevelReads
+  readonly #writeBufferBytes: number
   readonly #batchOwner: BatchOwner
   /** An empty batch for the next caller. */
   #spare: BatchHooks | undefined
@@ -102,6 +109,7 @@ export class LevelKvStore implements KvStore {
     this.#verifier = verifier
     this.#handle = handle
     this.#level = level
+    this.#writeBufferBytes = writeBufferBytes
     const countTables = (): number => (handle.isOpen ? level0Tables(level) : 0)
     // The time to drain level 0 follows its bytes, so a large memtable must not shorten the delay per byte.
     const unitBytes = Math.min(writeBufferBytes, BASE_MEMTABLE_BYTES)
@@ -313,6 +321,13 @@ export class LevelKvStore implements KvStore {
   /** Whether level 0 or 1 awaits a compaction. */
   get hasBacklog(): boolean {
     return this.#handle.isOpen && hasBacklog(this.#level)
+  }
+
+  /** See `DataStore.pendingCompactionBytes`. */
+  pendingCompactionBytes(unflushedBytes: number, availableBytes: number): Promise<number> {
+    const measure = () => pendingCompactionBytes(this.#level, this.#writeBufferBytes, unflushedBytes, availableBytes)
+    // The next write reports an engine that has failed.
+    return this.#handle.use(measure).catch(() => 0)
   }
 
   /** The most that `settle` writes, before any compaction that it starts. */
