@@ -99,6 +99,8 @@ export const LIMITS = {
   pinnedViewsMax: 1024,
   /** Further snapshots that only backups may take: one for a running backup, one left by a killed backup. */
   backupViewsReserved: 2,
+  /** The most parts into which discarded ranges may cut a snapshot. A backup needs about 256. */
+  pinnedViewPartsMax: 1024,
   /** A snapshot that is not read for this long is considered abandoned, and released. */
   pinnedViewIdleMsMax: 60_000,
   /** Even an active snapshot is released at this age, so that it cannot fill the disk. Enough to read a terabyte. */

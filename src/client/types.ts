@@ -117,7 +117,7 @@ export type SnapshotScanOptions = Omit<ScanOptions, 'consistency'>
 
 /**
  * A point-in-time view of a key range. It expires after a minute without reads. Reads reject with SNAPSHOT_LOST after
- * that, or after a store that holds part of it has restarted.
+ * that, or after a store that holds part of it has restarted or needed its disk space.
  */
 export interface Snapshot extends AsyncDisposable {
   /** Identifies the snapshot at any gateway, as in `GET /kv?snapshot=ID`. */

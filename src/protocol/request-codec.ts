@@ -91,6 +91,7 @@ const KINDS = [
   'compact-store',
   'rebuild',
   'compare',
+  'discard-view-range',
 ] as const satisfies readonly Request['kind'][]
 
 const CODES = Object.fromEntries(KINDS.map((kind, code) => [kind, code])) as Record<Request['kind'], number>

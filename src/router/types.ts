@@ -306,11 +306,16 @@ export interface Snapshot {
   readonly parts: readonly { readonly start: Key; readonly end: Key | undefined }[]
   /** The highest revision of any shard in the snapshot. */
   readonly revision: number
-  /** Rejects with SNAPSHOT_LOST if one of its stores has restarted, or it was unused for a minute. */
+  /** Rejects with SNAPSHOT_LOST if one of its stores has restarted or released it. */
   getMany(keys: readonly Key[], options: CallOptions): Promise<(Found | undefined)[]>
   scan(request: SnapshotScan, options: CallOptions): Promise<ScanResponse>
   /** Returns the first chunk of a range, which may be empty. Rejects with NOT_READY if its store is too old. */
   chunk(request: ChunkRequest, options: CallOptions): Promise<ChunkResponse>
+  /**
+   * Gives up a range, so that the stores need not keep its old values. Later reads that overlap it reject with
+   * SNAPSHOT_LOST. A store before 0.7.0 keeps its part of the range, which then stays readable.
+   */
+  discard(range: KeySpan, options: CallOptions): Promise<void>
   close(): Promise<void>
 }
 

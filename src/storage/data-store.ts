@@ -80,6 +80,13 @@ export class DataStoreError extends Error {
   }
 }
 
+/** A read overlaps a range that was discarded from its view. The rest of the view is intact. */
+export class DiscardedRangeError extends DataStoreError {
+  constructor() {
+    super('CLOSED', 'its reader has discarded this range')
+  }
+}
+
 /** A group with missing or corrupt data. It must not start; other groups may. */
 export interface DamagedGroup {
   readonly group: GroupId
@@ -141,11 +148,31 @@ export interface ReadBounds {
   readonly sliceKeys: number
 }
 
+/** For whom a view is kept. Without a holder, it serves a replica, as a Raft snapshot or a comparison does. */
+export type ViewHolder = 'client' | 'backup'
+
+/** While writes are rejected anyway, the views of clients and backups may hold this share of the free space. */
+export const FULL_DISK_VIEW_SHARE = 1 / 4
+
+/** The disk space that the views of clients and backups hold. */
+export interface ViewSpace {
+  readonly heldBytes: Readonly<Record<ViewHolder, number>>
+  /** Whether closing the views frees it. Otherwise it is an estimate of garbage, which a compaction must free. */
+  readonly isFreedAtOnce: boolean
+  /** The files of ended views that are still being deleted. */
+  readonly freeingBytes: number
+}
+
 /** A point-in-time view of records. Concurrent reads are serialised. */
 export interface PinnedData {
   /** In the order of the keys. */
   getMany(keys: readonly DataKey[]): Promise<(Uint8Array | undefined)[]>
   scan(options: ScanOptions): Promise<ScanPage>
+  /**
+   * Gives up a range of user keys. Later reads that overlap it reject with DiscardedRangeError. Returns false, without
+   * effect, if the view would fall into more than `LIMITS.pinnedViewPartsMax` parts.
+   */
+  discard(range: KeyRange): boolean
   /** Waits for running reads. Must be called, or the engine retains overwritten and deleted data indefinitely. */
   close(): Promise<void>
 }
@@ -202,7 +229,8 @@ export interface DataStore {
    * Pins a range of user keys with their metadata rows. If `spans` of it are given, only those may be read. The view
    * retains its unflushed writes in memory, so flush first. Its reads fail if the disk cannot retain overwritten values.
    */
-  pin(range: KeyRange, spans?: readonly KeyRange[]): PinnedData
+  pin(range: KeyRange, spans?: readonly KeyRange[], holder?: ViewHolder): PinnedData
+  readonly viewSpace: ViewSpace
   /**
    * Takes ownership of `value`, which the caller must not modify. A small slice of a large buffer is copied. Only one
    * group at a time may write a key. A record with an expiry time also gets its expiry index entry.

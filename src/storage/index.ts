@@ -8,6 +8,8 @@ export {
   type DataStore,
   DataStoreError,
   type DataStoreErrorCode,
+  DiscardedRangeError,
+  FULL_DISK_VIEW_SHARE,
   type GroupState,
   type KeyRange,
   type LazyPut,
@@ -21,6 +23,8 @@ export {
   type SnapshotImport,
   type SortedRun,
   type SpaceContext,
+  type ViewHolder,
+  type ViewSpace,
 } from './data-store.ts'
 export { acquireDataDirectory, type DataDirectory, type DirectoryOwner } from './directory/data-directory.ts'
 export { engineOfDirectory } from './directory/directory-engine.ts'
@@ -34,7 +38,6 @@ export {
   type DiskLimits,
   type DiskSpace,
   diskSpaceOf,
-  diskThresholds,
   reserveBytes,
   UNKNOWN_DISK,
 } from './directory/disk-space.ts'

@@ -4,6 +4,8 @@
  *
  * Engine keys are non-empty latin-1 strings, so string order equals byte order. Every adapter must preserve it.
  */
+import type { ViewHolder } from './data-store.ts'
+
 export type EngineKey = string
 
 /** `[start, end)`. Engine ranges are always bounded. */
@@ -45,11 +47,16 @@ export interface EngineSnapshot {
   getMany(keys: readonly EngineKey[]): Promise<(Uint8Array | undefined)[]>
   /** Only one iterator may be open at a time. */
   iterate(range: EngineRange, options: Omit<IterateOptions, 'keysOnly' | 'limit'>): EngineIterator
+  /**
+   * Replaces the snapshot's ranges with a part of them, while no read is running. Absent if the engine retains old values
+   * regardless of ranges.
+   */
+  narrow?(ranges: readonly EngineRange[]): void
   close(): Promise<void>
 }
 
 /** A view for a few consecutive reads. Writes may wait until it is closed, which must happen exactly once. */
-export type BriefSnapshot = Omit<EngineSnapshot, 'iterate'>
+export type BriefSnapshot = Omit<EngineSnapshot, 'iterate' | 'narrow'>
 
 /** Buffers writes until `write` or `discard`, either of which releases the batch. */
 export interface EngineBatch {
@@ -76,7 +83,7 @@ export interface KvStore {
    * Only keys within `ranges` may be read. On LevelDB's main thread, the keys of a batch whose `write` is pending may
    * show either value, which can change between reads.
    */
-  snapshot(ranges: readonly EngineRange[]): EngineSnapshot
+  snapshot(ranges: readonly EngineRange[], holder?: ViewHolder): EngineSnapshot
   briefSnapshot(): BriefSnapshot
   batch(): EngineBatch
   /** Estimates the bytes on disk in a range, excluding the memtable. */

@@ -152,7 +152,6 @@ export class Store implements RequestContext {
       store: this,
       time: this.time,
       bulk: this.bulk,
-      diskState: () => this.disk.state,
       flush: () => this.#maintenance.flushAndCompact(undefined),
     })
     this.conditions = new Conditions(this, [this.#sender.failures, this.#receiver.failures])
@@ -203,7 +202,10 @@ export class Store implements RequestContext {
         flushProgress: () => this.options.data.undoBytes,
         onChecked: (suspect) => this.#stallGuard.update(suspect),
       },
-      () => this.reserve.onMeasured(),
+      (plan) => {
+        this.views.applyPlan(plan)
+        this.reserve.onMeasured()
+      },
     )
   }
 

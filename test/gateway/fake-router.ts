@@ -260,6 +260,7 @@ export class FakeRouter implements Router {
         getMany: (keys, own) => frozen.getMany(keys, own),
         scan: (request, own) => frozen.scan({ ...request, consistency: 'linearizable' }, own),
         chunk: () => Promise.reject(new Error('chunks are tested against real stores')),
+        discard: () => Promise.reject(new Error('discards are tested against real stores')),
         close: async () => void this.snapshots.delete(id),
       }
       this.snapshots.set(id, snapshot)

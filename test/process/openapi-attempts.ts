@@ -151,6 +151,12 @@ export async function attemptsOf(cluster: ProcessCluster): Promise<Readonly<Reco
     readChanges: pair('/changes', { body: { from: ORIGIN, to: ORIGIN } }, '/changes', { body: {}, ...INVALID }),
     readChunk: pair(`${chunks}/chunk`, {}, `${chunks}/chunk?format=xml`, INVALID),
     readChecksum: pair(`${chunks}/checksum`, {}, `${chunks}/checksum?start=b&end=a`, INVALID),
+    discardSnapshotRange: pair(
+      `${chunks}/range?start=y&end=z`,
+      { status: 204 },
+      `${chunks}/range?start=b&end=a`,
+      INVALID,
+    ),
     ingest: pair('/ingest', { body: encodeBlock(records.finish(), false) }, '/ingest', {
       body: 'no block',
       ...INVALID,

@@ -313,6 +313,14 @@ export const coldRequest: fc.Arbitrary<Request> = fc.oneof(
     encoding: fc.constantFrom('ndjson' as const, 'binary' as const, 'checksum' as const),
     isPaced: fc.boolean(),
   }),
+  span.chain((range) =>
+    fc.record({
+      kind: fc.constant('discard-view-range' as const),
+      view: u53,
+      start: fc.constant(range.start),
+      end: fc.constant(range.end),
+    }),
+  ),
   fc.record({ kind: fc.constant('read-view' as const), view: u53, keys: fc.array(key, { maxLength: 5 }) }),
   span.chain((range) =>
     fc.record({

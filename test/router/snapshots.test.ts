@@ -31,6 +31,18 @@ test('an older store is reported before any write barrier is set', async () => {
   assert.deepEqual(asked, ['pin'])
 })
 
+test('a discard succeeds at once if an older store keeps the range', async () => {
+  const asked: string[] = []
+  const { router, clock } = makeRouter((request) => {
+    asked.push(request.kind)
+    if (request.kind === 'pin') return PINNED
+    return { kind: 'error', error: errorValue('INVALID_ARGUMENT', 'unknown kind', { reason: 'upgrade-required' }) }
+  })
+  const snapshot = await answer(clock, router.snapshot(ALL))
+  await answer(clock, snapshot.discard({ start: 'a', end: 'b' }, {}))
+  assert.deepEqual(asked, ['pin', 'discard-view-range'])
+})
+
 test('the id of a closed snapshot is reported as lost, as by any other router', async () => {
   const { router, clock } = makeRouter((request) => (request.kind === 'pin' ? PINNED : DONE))
   const snapshot = await answer(clock, router.snapshot(ALL))

@@ -114,15 +114,13 @@ test('above the reserve, writes that add data are rejected while the pending com
   const disks = new Disks()
   await TestCluster.with({ ...disks.options, stores: 1, shards: 1 }, async (cluster) => {
     const { client } = cluster
-    const { options, disk } = cluster.store('s1')
+    const { options } = cluster.store('s1')
     let pendingBytes = 0
     options.data.pendingCompactionBytes = async () => pendingBytes
-    assert.equal(disk.headroomBytes, AMPLE - GiB)
     await client.put('a', 'one')
 
     pendingBytes = AMPLE - GiB / 4
     await settled(cluster, 'full', 's1')
-    assert.equal(Math.round(disk.headroomBytes), Math.round(GiB / 4 - GiB / 3))
     await assert.rejects(client.put('b', 'two'), isDiskFull)
     await client.del('a')
     pendingBytes = AMPLE

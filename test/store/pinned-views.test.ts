@@ -147,6 +147,26 @@ test('a snapshot stays what it is through splits, merges, moves and a new leader
   })
 })
 
+test('a range that is discarded on two stores is lost, and the rest of the snapshot stays readable', async () => {
+  await TestCluster.with({ placement: { schedulers: [] } }, async (cluster) => {
+    const ids = await cut(cluster)
+    for (const [i, id] of ids.entries()) await cluster.router.admin.transferLeader(id, `s${i + 1}`)
+    for (const key of ['a', 'c', 'h', 'k', 't']) await cluster.client.put(key, 'old')
+    const snapshot = await cluster.router.snapshot(ALL, OPTIONS)
+    await snapshot.discard({ start: 'b', end: 'k' }, OPTIONS)
+    for (const key of ['a', 'c', 'h', 'k', 't']) await cluster.client.put(key, 'new')
+    const lost = { code: 'SNAPSHOT_LOST', reason: 'range-discarded' }
+    await assert.rejects(snapshot.getMany(['c'], OPTIONS), lost)
+    await assert.rejects(snapshot.scan({ ...ALL, ...PAGE, start: 'h' }, OPTIONS), lost)
+    await assert.rejects(snapshot.chunk({ ...ALL, encoding: 'checksum', isPaced: false }, OPTIONS), lost)
+    const found = await snapshot.getMany(['a', 'k', 't'], OPTIONS)
+    assert.deepEqual(
+      found.map((record) => record && Buffer.from(record.value).toString()),
+      ['old', 'old', 'old'],
+    )
+  })
+})
+
 test('writes wait at the barrier, and a change after the pin fails the release', async () => {
   await TestCluster.with({}, async (cluster) => {
     await cluster.client.put('a', '1')

@@ -227,7 +227,7 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorMeaning>> = {
     1,
     'final',
     'Snapshot lost',
-    'A store released its part of the snapshot, because it restarted or the snapshot was unused for a minute.',
+    'A store released its part of the snapshot, because it restarted, needed the disk space, or the snapshot was unused for a minute. With the reason `range-discarded`, only a discarded range is lost.',
     'Take a new snapshot, and read it from the beginning.',
   ),
   OVERLOADED: meaning(

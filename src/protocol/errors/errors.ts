@@ -60,6 +60,7 @@ export type ErrorCode =
  * - `lease-lost`: a write required a lock or a job's delivery that is no longer held.
  * - `rate-limit`: the token has exceeded its rate.
  * - `cluster-replaced`: the call began in a cluster that another one has since replaced.
+ * - `range-discarded`: a read overlaps a range that was discarded from its snapshot. The rest remains readable.
  */
 export const ERROR_REASONS = [
   'upgrade-required',
@@ -72,6 +73,7 @@ export const ERROR_REASONS = [
   'lease-lost',
   'rate-limit',
   'cluster-replaced',
+  'range-discarded',
 ] as const
 
 export type ErrorReason = (typeof ERROR_REASONS)[number]

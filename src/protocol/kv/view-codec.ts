@@ -8,6 +8,7 @@
  *   request read-view  [view, [key, ...]]
  *   request scan-view  [view, start, end or null, reverse, keys only, itemsMax, bytesMax]
  *   request export-view  [view, start, end or null, encoding, paced]
+ *   request discard-view-range  [view, start, end or null]
  *
  *   reply view-chunk   2 1 more   3 4 keys   7 4 raw bytes   11 8 checksum, then first, last and bytes with their
  *                      lengths
@@ -53,6 +54,8 @@ export function viewRequestToPlain(request: ViewRequest): readonly unknown[] {
         CHUNK_ENCODINGS.indexOf(request.encoding),
         request.isPaced,
       ]
+    case 'discard-view-range':
+      return [request.view, request.start, request.end ?? null]
     case 'read-view':
       return [request.view, request.keys]
     case 'scan-view': {
@@ -91,6 +94,8 @@ export function readViewRequest(kind: ViewRequest['kind'], fields: FieldReader):
         encoding: fields.choice(CHUNK_ENCODINGS),
         isPaced: fields.flag(),
       }
+    case 'discard-view-range':
+      return { kind, view: fields.count(), ...fields.span() }
     case 'read-view': {
       const view = fields.count()
       const keys = fields.flat(1, (list) => list.key())

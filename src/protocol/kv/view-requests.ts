@@ -62,6 +62,8 @@ export type ViewRequest =
       readonly isLinearizable: boolean
     }
   | { readonly kind: 'view'; readonly view: number; readonly step: (typeof VIEW_STEPS)[number] }
+  /** Gives up a range of the view for good, so that the store need not keep its old values. Added in 0.7.0. */
+  | { readonly kind: 'discard-view-range'; readonly view: number; readonly start: Key; readonly end: Key | undefined }
   | { readonly kind: 'read-view'; readonly view: number; readonly keys: readonly Key[] }
   | {
       readonly kind: 'scan-view'

@@ -11,8 +11,9 @@ import {
   type StoreId,
   shardsById,
 } from '../../../shard-map/index.ts'
+import { subtractRanges } from '../../base/index.ts'
 import type { InventoryEntry, RecoveryStep, StoreInventory } from '../../protocol/index.ts'
-import { ALL_KEYS, common, type Range, without } from './ranges.ts'
+import { ALL_KEYS, common, type Range } from './ranges.ts'
 
 /**
  * Computes the recovery plan from the survivors' inventories: which shards have lost their quorum, and from which
@@ -179,7 +180,7 @@ function sourceDescriptor({ best, shard, forceStep }: ShardPlan): Shard {
 function assignOverlapping(run: readonly Shard[], ranges: Map<ShardId, readonly Range[]>): void {
   const taken: Range[] = []
   for (const shard of [...run].sort((one, other) => other.epoch.range - one.epoch.range)) {
-    const parts = without(shard, taken)
+    const parts = subtractRanges(shard, taken)
     ranges.set(shard.id, parts)
     taken.push(...parts)
   }

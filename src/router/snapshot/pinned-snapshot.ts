@@ -1,11 +1,13 @@
 import type { Key, StoreId } from '../../../shard-map/index.ts'
 import { LIMITS } from '../../base/index.ts'
 import {
+  commonSpan,
   type ErrorValue,
   errorValue,
   FlotillaError,
   type Found,
   type Item,
+  isFromOlderStore,
   type KeySpan,
   memoryExhausted,
   type PinnedReply,
@@ -174,6 +176,18 @@ export class PinnedSnapshot implements Snapshot {
     return { ...reply, next: reply.more ? `${reply.last}\0` : rangeEnd === end ? undefined : rangeEnd }
   }
 
+  async discard(range: KeySpan, options: CallOptions): Promise<void> {
+    const { start, end } = this.#within(range)
+    const deadlineMs = deadlineOf(this.#context, options)
+    const holders = this.#parts.filter(({ pinned }) => pinned.spans.some((span) => commonSpan(span, { start, end })))
+    await Promise.all(
+      holders.map((part) => {
+        const request: Request = { kind: 'discard-view-range', view: part.pinned.view, start, end }
+        return this.#request(part, request, 'done', deadlineMs, options)
+      }),
+    )
+  }
+
   get isClosed(): boolean {
     return this.#lost?.code === 'CLOSED'
   }
@@ -204,8 +218,8 @@ export class PinnedSnapshot implements Snapshot {
     return range ?? this.#rangeOf(this.start)
   }
 
-  /** Snapshot reads are idempotent, so they are retried until the deadline. */
-  async #request<Kind extends 'view-items' | 'view-chunk'>(
+  /** These requests are idempotent, so they are retried until the deadline. */
+  async #request<Kind extends 'view-items' | 'view-chunk' | 'done'>(
     part: SnapshotPart,
     request: Request,
     kind: Kind,
@@ -221,7 +235,7 @@ export class PinnedSnapshot implements Snapshot {
         this.#touchOthers(part.store)
         const timeoutMs = Math.min(attemptMs, deadlineMs - clock.nowMs())
         const reply = await send(this.#context, part.store, request, timeoutMs).then<Reply | string | boolean>(
-          (received) => backpressure.admit(received),
+          (received) => (kind === 'done' && isUnsupported(received) ? { kind: 'done' } : backpressure.admit(received)),
         )
         if (typeof reply === 'object' && reply.kind === kind) {
           this.#confirmedMs.set(part.store, clock.nowMs())
@@ -246,7 +260,8 @@ export class PinnedSnapshot implements Snapshot {
 
   #errorOf(store: StoreId, reply: Reply | string): ErrorValue {
     if (typeof reply !== 'string' && reply.kind === 'error') {
-      if (reply.error.code === 'SNAPSHOT_LOST') this.#lost = new FlotillaError(reply.error)
+      const { code, reason } = reply.error
+      if (code === 'SNAPSHOT_LOST' && reason !== 'range-discarded') this.#lost = new FlotillaError(reply.error)
       return namingOlderStore(reply.error, store)
     }
     if (reply === 'closed') return this.#context.channel.closedError
@@ -283,6 +298,10 @@ export function touch(context: RoutingContext, store: StoreId, view: number, tim
 
 export function isPinned(reply: Reply | string): reply is PinnedReply {
   return typeof reply !== 'string' && reply.kind === 'pinned'
+}
+
+function isUnsupported(reply: Reply | string): boolean {
+  return typeof reply !== 'string' && reply.kind === 'error' && isFromOlderStore(reply.error)
 }
 
 function otherKeys(): FlotillaError {

@@ -68,7 +68,7 @@ const NO_COMPACTIONS: CompactionSpace = { compactingBytes: 0, pendingBytes: 0 }
 const PENDING_MARGIN = { full: 1 / 3, exhausted: 1 / 8 }
 
 /** The free space below which a disk enters each state. Writes that add data are rejected from `full` on. */
-export function diskThresholds(
+function diskThresholds(
   reserve: number,
   { compactingBytes, pendingBytes }: CompactionSpace,
 ): { readonly full: number; readonly exhausted: number } {

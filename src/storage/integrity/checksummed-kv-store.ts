@@ -2,7 +2,7 @@
  * Wraps a `KvStore` to add a checksum over each key and value. A read returns the value written to that key, or
  * rejects with DAMAGED. All engine access goes through it, so no read path can skip verification.
  */
-import { DataStoreError } from '../data-store.ts'
+import { DataStoreError, type ViewHolder } from '../data-store.ts'
 import { afterCheck, type Ownership } from '../files/index.ts'
 import type {
   BriefSnapshot,
@@ -50,9 +50,13 @@ export class ChecksummedKvStore implements KvStore {
     return this.#kv.iterate(range, options)
   }
 
-  snapshot(ranges: readonly EngineRange[]): EngineSnapshot {
-    const snapshot = this.#kv.snapshot(ranges)
-    return { ...this.#verified(snapshot), iterate: (range, options) => this.#opened(snapshot.iterate(range, options)) }
+  snapshot(ranges: readonly EngineRange[], holder?: ViewHolder): EngineSnapshot {
+    const snapshot = this.#kv.snapshot(ranges, holder)
+    return {
+      ...this.#verified(snapshot),
+      iterate: (range, options) => this.#opened(snapshot.iterate(range, options)),
+      narrow: (kept) => snapshot.narrow?.(kept),
+    }
   }
 
   briefSnapshot(): BriefSnapshot {

@@ -26,6 +26,8 @@ import {
   type SnapshotImport,
   type SortedRun,
   type SpaceContext,
+  type ViewHolder,
+  type ViewSpace,
 } from '../data-store.ts'
 import { engineError } from '../engines/engine-error.ts'
 import type { LevelKvStore } from '../engines/level/index.ts'
@@ -91,7 +93,8 @@ export class OverlayDataStore implements DataStore {
   readonly #busy = new Set<GroupId>()
   readonly #work = new Set<Promise<unknown>>()
   readonly #imports = new Set<SnapshotReceiver>()
-  readonly #views = new Set<PinnedView>()
+  /** The open views, each with the ledger's `changedBytes` at its start. */
+  readonly #views = new Map<PinnedView, { readonly holder: ViewHolder | undefined; readonly changedBytes: number }>()
   #stagingNumber: number
   #flushing: Promise<void> | undefined
   #nextFlush: Promise<void> | undefined
@@ -205,15 +208,26 @@ export class OverlayDataStore implements DataStore {
     )
   }
 
-  pin(range: KeyRange, spans: readonly KeyRange[] = [range]): PinnedData {
+  pin(range: KeyRange, spans: readonly KeyRange[] = [range], holder?: ViewHolder): PinnedData {
     const slice = this.#overlay.copy(range)
     const untrack = this.#reclaimer.trackSnapshot()
-    const view: PinnedView = new PinnedView(this.#kv.snapshot(spans.flatMap(replicatedRangesOf)), slice, () => {
+    const snapshot = this.#kv.snapshot(spans.flatMap(replicatedRangesOf), holder)
+    const view: PinnedView = new PinnedView(snapshot, spans, slice, () => {
       this.#views.delete(view)
       untrack()
     })
-    this.#views.add(view)
+    this.#views.set(view, { holder, changedBytes: this.#parts.ledger.changedBytes })
     return view
+  }
+
+  get viewSpace(): ViewSpace {
+    const { level, ledger } = this.#parts
+    if (level !== undefined) return level.undoLog.viewSpace
+    // The other engines retain whatever has been replaced since the oldest snapshot, in any range.
+    const heldBytes = { client: 0, backup: 0 }
+    for (const { holder, changedBytes } of this.#views.values())
+      if (holder !== undefined) heldBytes[holder] = Math.max(heldBytes[holder], ledger.changedBytes - changedBytes)
+    return { heldBytes, isFreedAtOnce: false, freeingBytes: 0 }
   }
 
   put(group: GroupId, key: DataKey, value: Uint8Array): void {
@@ -491,7 +505,7 @@ export class OverlayDataStore implements DataStore {
       // A flush that failed must not keep the directory locked.
       await this.#losses.close()
       await Promise.allSettled([...this.#imports].map((receiver) => receiver.cancel()))
-      await Promise.allSettled([...this.#views].map((view) => view.close()))
+      await Promise.allSettled([...this.#views.keys()].map((view) => view.close()))
       await Promise.allSettled(this.#work)
       await this.#parts.runner.close()
       await this.#kv.close()

@@ -1,10 +1,22 @@
 /**
  * A point-in-time view: an engine snapshot and a copy of the overlay, taken in the same turn. Later writes and replica
  * moves do not affect it. The copy includes a running flush, so it does not matter whether the snapshot sees that.
+ *
+ * The engine stops saving old values for a discarded range, so the view must reject every later read of it.
  */
-import { type DataKey, DataStoreError, type PinnedData, type ScanOptions, type ScanPage } from '../data-store.ts'
+import { LIMITS, subtractRanges } from '../../base/index.ts'
+import { belongsTo, metadataRowsOf, USER_KEYS_END } from '../data-keys.ts'
+import {
+  type DataKey,
+  DataStoreError,
+  DiscardedRangeError,
+  type KeyRange,
+  type PinnedData,
+  type ScanOptions,
+  type ScanPage,
+} from '../data-store.ts'
 import type { EngineSnapshot } from '../kv-store.ts'
-import { engineKey, engineRange } from '../layout.ts'
+import { engineKey, engineRange, replicatedRangesOf } from '../layout.ts'
 import { lowerBound } from './overlay-keys.ts'
 import { type OverlaySlice, partOfSlice, scanMerged } from './overlay-scan.ts'
 
@@ -13,18 +25,26 @@ export class PinnedView implements PinnedData {
   /** The unflushed writes, in ascending order. */
   readonly #slice: OverlaySlice
   readonly #closed: () => void
+  /** The ranges of user keys that the engine's snapshot covers. */
+  #spans: readonly KeyRange[]
+  /** All user keys except the discarded ones. Undefined until a range is discarded. */
+  #kept: readonly KeyRange[] | undefined
   /** Serialises reads, because the legacy RocksDB adapter has one cursor per snapshot. */
   #turn: Promise<unknown> = Promise.resolve()
   #closing: Promise<void> | undefined
 
   /** `closed` is called once, after the snapshot is released. */
-  constructor(snapshot: EngineSnapshot, slice: OverlaySlice, closed: () => void) {
+  constructor(snapshot: EngineSnapshot, spans: readonly KeyRange[], slice: OverlaySlice, closed: () => void) {
+    this.#spans = spans
     this.#snapshot = snapshot
     this.#slice = slice
     this.#closed = closed
   }
 
   getMany(keys: readonly DataKey[]): Promise<(Uint8Array | undefined)[]> {
+    const kept = this.#kept
+    if (kept !== undefined && !keys.every((key) => kept.some((part) => belongsTo(key, part))))
+      return Promise.reject(new DiscardedRangeError())
     return this.#inTurn(async () => {
       const stored = await this.#snapshot.getMany(keys.map(engineKey))
       return stored.map((value, position) => {
@@ -35,11 +55,25 @@ export class PinnedView implements PinnedData {
   }
 
   scan(options: ScanOptions): Promise<ScanPage> {
+    if (this.#kept?.some((part) => contains(part, options) || contains(metadataRowsOf(part), options)) === false)
+      return Promise.reject(new DiscardedRangeError())
     return this.#inTurn(() =>
       scanMerged(partOfSlice(this.#slice, options), options, (iterated) =>
         this.#snapshot.iterate(engineRange(options), iterated),
       ),
     )
+  }
+
+  discard(range: KeyRange): boolean {
+    const subtract = (parts: readonly KeyRange[]): KeyRange[] => parts.flatMap((part) => subtractRanges(part, [range]))
+    const kept = subtract(this.#kept ?? [{ start: '', end: undefined }])
+    if (kept.length > LIMITS.pinnedViewPartsMax) return false
+    this.#kept = kept
+    this.#spans = subtract(this.#spans)
+    const ranges = this.#spans.flatMap(replicatedRangesOf)
+    // The reads that were accepted earlier still need their old values.
+    this.#turn = this.#turn.then(() => this.#snapshot.narrow?.(ranges))
+    return true
   }
 
   close(): Promise<void> {
@@ -64,4 +98,8 @@ export class PinnedView implements PinnedData {
     this.#turn = reading.catch(() => {})
     return reading
   }
+}
+
+function contains(outer: KeyRange, inner: KeyRange): boolean {
+  return outer.start <= inner.start && (inner.end ?? USER_KEYS_END) <= (outer.end ?? USER_KEYS_END)
 }

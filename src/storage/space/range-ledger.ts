@@ -71,6 +71,8 @@ export type RangeCounts = Readonly<Omit<Counts, 'saved'>>
 const NOT_SAVED = { deletedBytes: 0, tombstones: 0, liveBytes: 0, recordBytes: 0 }
 
 export class RangeLedger {
+  /** The total of the puts and deletions since the engine opened, which estimates the data that they have replaced. */
+  changedBytes = 0
   /** In key order, without gaps. */
   readonly #ranges: Counts[] = SECTIONS.slice(1).map(emptyCounts)
   /** The range of the last lookup. */
@@ -116,6 +118,7 @@ export class RangeLedger {
   recordPut(key: EngineKey, valueBytes: number): void {
     const counts = this.#countsAt(key)
     const bytes = key.length + valueBytes
+    this.changedBytes += bytes
     counts.writtenBytes += bytes
     counts.total.writtenBytes += bytes
     counts.total.writtenKeys++
@@ -156,6 +159,7 @@ export class RangeLedger {
   }
 
   #addDeleted(counts: Counts, bytes: number): void {
+    this.changedBytes += bytes
     counts.deletedBytes += bytes
     counts.total.deletedBytes += bytes
     this.#changed(counts)

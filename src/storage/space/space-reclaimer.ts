@@ -146,8 +146,11 @@ export class SpaceReclaimer {
     const { clock, ledger, pruner, measureOverlap, level, track } = this.#options
     const disk = context.disk()
     this.#context = context
-    // Snapshots may use the first half of the reserve. The rest is needed to free space.
-    if (level !== undefined) level.undoLog.freeBytesMin = (disk?.reserveBytes ?? 0) / 2
+    if (level !== undefined) {
+      // Snapshots may use the first half of the reserve. The rest is needed to free space.
+      level.undoLog.freeBytesMin = (disk?.reserveBytes ?? 0) / 2
+      level.undoLog.rejectsWrites = isBelowReserve(disk?.state ?? 'ample')
+    }
     if (this.#stopped) return
     const plan = planSpace({ disk, index: pruner.counts, engine: { bytes: this.#engineBytes, extents: [] } })
     if (plan.prunesIndex) track(pruner.run())
@@ -284,7 +287,7 @@ export class SpaceReclaimer {
       if (round.hasSettled === true || this.#stopped || missingAtStart > 2 * memtableBytes) return missingAtStart
       // Writing the memtable frees its log, and its table can be much smaller than the bound.
       const output = await this.#settleOutput()
-      if (missingBytes(round.context.disk(), output, level?.undoLog.hasSnapshots === true) > 0) return missingAtStart
+      if (missingBytes(round.context.disk(), output, level?.undoLog.needsFreeBytes === true) > 0) return missingAtStart
       round.hasSettled = true
       await this.settle(round.context)
       this.#staleUntilMs = clock.nowMs() + MEASUREMENT_MS
@@ -349,7 +352,7 @@ export class SpaceReclaimer {
     const room = (): { missing: number; output: number } => {
       const engineBytes = Math.min(storedBytes, (isPinned ? undefined : round.liveBytes) ?? storedBytes)
       const output = outputBytes({ rangeBytes, overlapBytes, engineBytes, memtableBytes })
-      return { output, missing: missingBytes(round.context.disk(), output, level?.undoLog.hasSnapshots === true) }
+      return { output, missing: missingBytes(round.context.disk(), output, level?.undoLog.needsFreeBytes === true) }
     }
     if (room().missing > 0 && clock.nowMs() < this.#staleUntilMs) {
       await this.#deleteObsoleteTables(round.context)

@@ -116,10 +116,6 @@ export class RequestHandler {
       case 'drain':
       case 'pin':
       case 'revisions':
-      case 'view':
-      case 'read-view':
-      case 'scan-view':
-      case 'export-view':
         this.#snapshot(call, request)
         return
       case 'admit-ingest':
@@ -164,7 +160,8 @@ export class RequestHandler {
         this.#runMaintenance(call, request.compact)
         return
       default:
-        this.#clusterRequest(call, request)
+        if ('view' in request) this.#store.views.handle(call, request)
+        else this.#clusterRequest(call, request)
     }
   }
 
@@ -339,11 +336,7 @@ export class RequestHandler {
   }
 
   /** A drain or pin starts on all requested shards or on none. */
-  #snapshot(call: Call, request: ViewRequest): void {
-    if (!('shards' in request)) {
-      this.#store.views.handle(call, request)
-      return
-    }
+  #snapshot(call: Call, request: Extract<ViewRequest, { kind: 'drain' | 'pin' | 'revisions' }>): void {
     const replicas: Replica[] = []
     for (const { shard, rangeEpoch } of request.shards) {
       const replica = this.#dataReplica(call, shard)

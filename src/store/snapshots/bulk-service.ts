@@ -56,20 +56,21 @@ export class BulkService {
     else this.#clock.after(delayMs, () => call.respond({ kind: 'done' }))
   }
 
-  /** Returns the first chunk of the range. Rejects with DataStoreError. */
-  async export(view: ExportedView, request: ExportRequest): Promise<Reply> {
+  /** Returns the first chunk of the range. With `isUrgent`, it is not paced. Rejects with DataStoreError. */
+  async export(view: ExportedView, request: ExportRequest, isUrgent: boolean): Promise<Reply> {
     if (!this.#exports.admits(view.tokenName, EXPORTS_MAX))
       return { kind: 'error', error: overloaded(this.#exports.describe(EXPORTS_MAX, 'concurrent chunk exports')) }
     this.#exports.add(view.tokenName, 1)
     try {
-      return await this.#export(view, request)
+      return await this.#export(view, request, isUrgent)
     } finally {
       this.#exports.add(view.tokenName, -1)
     }
   }
 
-  async #export({ data, clusterMs }: ExportedView, { start, end, encoding, isPaced }: ExportRequest): Promise<Reply> {
-    const { pageItems, chunkBytes } = this.#pacer.isIdle ? IDLE : LOADED
+  async #export({ data, clusterMs }: ExportedView, request: ExportRequest, isUrgent: boolean): Promise<Reply> {
+    const { start, end, encoding, isPaced } = request
+    const { pageItems, chunkBytes } = isUrgent || this.#pacer.isIdle ? IDLE : LOADED
     const packer = new RecordPacker(chunkBytes + chunkBytes / 8)
     let first = ''
     let last = ''
@@ -92,7 +93,9 @@ export class BulkService {
         visit,
       })
       more = page.more
-      const delayMs = isPaced ? this.#pacer.reserve(packer.bytes - before) : 0
+      // The latency that urgent work causes must not become the pacer's baseline.
+      if (isUrgent) this.#pacer.record(packer.bytes - before, Number.POSITIVE_INFINITY)
+      const delayMs = isPaced && !isUrgent ? this.#pacer.reserve(packer.bytes - before) : 0
       if (delayMs >= 1) await new Promise<void>((resolve) => this.#clock.after(delayMs, resolve))
     }
     const encoded = await this.#data.bulk.encode(packer.finish(), encoding)

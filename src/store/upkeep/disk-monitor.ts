@@ -2,6 +2,8 @@
  * Measures disk usage and emits events at the thresholds. It measures once per second, and at each flush, because a bulk
  * load can use up a small reserve within a second. If usage cannot be measured, as for an in-memory store, the state is
  * `ample`. `DiskReserve` acts on the state. The monitor also runs the `StallDetector`.
+ *
+ * Each measurement also decides which views end, so that their space never causes a rejection; see `view-space.ts`.
  */
 import { alignedDelayMs, type DiskState, type DiskStats, isBelowReserve, type Timer } from '../../base/index.ts'
 import {
@@ -11,11 +13,11 @@ import {
   type DiskAssessment,
   type DiskLimits,
   type DiskSpace,
-  diskThresholds,
   reserveBytes,
   UNKNOWN_DISK,
 } from '../../storage/index.ts'
 import { type DiskStall, StallDetector, type StallDetectorOptions } from './stall-detector.ts'
+import { freeableBytes, planViews, type ViewPlan } from './view-space.ts'
 
 const INTERVAL_MS = 1_000
 
@@ -23,23 +25,22 @@ export interface DiskMonitorOptions extends StallDetectorOptions {
   /** Must resolve with undefined instead of rejecting. Absent if there is no disk. */
   readonly diskSpace?: (() => Promise<DiskSpace | undefined>) | undefined
   readonly diskLimits: DiskLimits
-  readonly data: Pick<DataStore, 'compactingBytes' | 'pendingCompactionBytes'>
+  readonly data: Pick<DataStore, 'compactingBytes' | 'pendingCompactionBytes' | 'viewSpace'>
 }
 
 export class DiskMonitor {
   readonly #options: DiskMonitorOptions
   /** Called after each successful measurement. */
-  readonly #onMeasured: () => void
+  readonly #onMeasured: (plan: ViewPlan) => void
   readonly #stalls: StallDetector
   #figures: DiskStats | undefined
   #assessment: DiskAssessment = UNKNOWN_DISK
   /** Defined while `#figures` describe the log disk. */
   #dataFigures: DiskStats | undefined
-  #headroomBytes = Number.POSITIVE_INFINITY
   #timer: Timer | undefined
   #stopped = false
 
-  constructor(options: DiskMonitorOptions, onMeasured: () => void) {
+  constructor(options: DiskMonitorOptions, onMeasured: (plan: ViewPlan) => void) {
     this.#options = options
     this.#onMeasured = onMeasured
     this.#stalls = new StallDetector(options)
@@ -69,11 +70,6 @@ export class DiskMonitor {
     return this.#assessment.state
   }
 
-  /** The space that the engine's disk can lose before writes that add data are rejected. Negative below that threshold. */
-  get headroomBytes(): number {
-    return this.#headroomBytes
-  }
-
   start(): void {
     this.#stalls.start()
     void this.#measure()
@@ -90,16 +86,18 @@ export class DiskMonitor {
     const { diskSpace, clock, data } = this.#options
     if (diskSpace === undefined) return
     this.#timer = undefined
-    // A compaction may start or end during the measurement.
+    // A compaction or a view may start or end during the measurement.
     const { compactingBytes } = data
     // Before the disk. In the other order, the output of a compaction that ends in between would count twice.
     const pendingBytes = await data.pendingCompactionBytes(this.dataFigures?.availableBytes ?? Number.POSITIVE_INFINITY)
+    const viewBytes = this.#viewBytes()
     const space = await diskSpace()
     if (this.#stopped) return
     this.#timer = clock.after(alignedDelayMs(clock, INTERVAL_MS), () => void this.#measure())
     // A failed measurement keeps the previous state.
     if (space === undefined) return
-    this.#take(space, { compactingBytes: Math.max(compactingBytes, data.compactingBytes), pendingBytes })
+    const compactions = { compactingBytes: Math.max(compactingBytes, data.compactingBytes), pendingBytes }
+    this.#take(space, compactions, Math.max(viewBytes, this.#viewBytes()))
   }
 
   stop(): void {
@@ -108,22 +106,41 @@ export class DiskMonitor {
     this.#timer?.cancel()
   }
 
-  #take(space: DiskSpace, compactions: CompactionSpace): void {
-    const { diskLimits } = this.#options
+  /** `viewBytes` is the part of the used space that views free at once when they end. */
+  #take(space: DiskSpace, compactions: CompactionSpace, viewBytes: number): void {
+    const { diskLimits, data } = this.#options
     const before = this.#assessment
     const { dataDisk } = space
-    const engineDisk = dataDisk ?? space
+    const { capacityBytes, availableBytes } = dataDisk ?? space
+    const assessEngineDisk = (extraBytes: number): DiskAssessment => {
+      const disk = { capacityBytes, availableBytes: availableBytes + extraBytes }
+      return assessDisk(disk, diskLimits, dataDisk ? UNKNOWN_DISK : before, compactions)
+    }
+    // The space of views counts towards the warning thresholds, but not against writers.
+    const actual = assessEngineDisk(0)
+    const engine = isBelowReserve(actual.state) ? { ...actual, state: assessEngineDisk(viewBytes).state } : actual
     // The log disk stands for the store, so it must also show what the engine's disk lacks.
-    const pendingBytes = compactions.pendingBytes - (engineDisk.availableBytes - space.availableBytes)
-    const now = assessDisk(space, diskLimits, before, dataDisk ? { compactingBytes: 0, pendingBytes } : compactions)
-    const { full } = diskThresholds(reserveBytes(diskLimits, engineDisk.capacityBytes), compactions)
-    this.#headroomBytes = engineDisk.availableBytes - full
+    const pendingBytes = compactions.pendingBytes - (availableBytes + viewBytes - space.availableBytes)
+    const now = dataDisk ? assessDisk(space, diskLimits, before, { compactingBytes: 0, pendingBytes }) : engine
     this.#assessment = now
     this.#figures = this.#figuresOf(space, now)
-    this.#dataFigures =
-      dataDisk && this.#figuresOf(dataDisk, assessDisk(dataDisk, diskLimits, UNKNOWN_DISK, compactions))
+    this.#dataFigures = dataDisk && this.#figuresOf(dataDisk, engine)
     this.#emitEvents(this.#figures, before, now)
-    this.#onMeasured()
+
+    const { viewSpace } = data
+    // The measurement may include the files of views that have already ended.
+    const endedBytes = viewBytes - freeableBytes(viewSpace)
+    const disk = {
+      availableBytes: availableBytes + endedBytes,
+      reserveBytes: reserveBytes(diskLimits, capacityBytes),
+      stateWith: (bytes: number) => assessEngineDisk(endedBytes + bytes).state,
+    }
+    this.#onMeasured(planViews(disk, viewSpace))
+  }
+
+  #viewBytes(): number {
+    const { viewSpace } = this.#options.data
+    return freeableBytes(viewSpace) + viewSpace.freeingBytes
   }
 
   #figuresOf({ capacityBytes, availableBytes }: DiskSpace, { state }: DiskAssessment): DiskStats {

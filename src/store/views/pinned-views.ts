@@ -1,5 +1,5 @@
-import type { Clock, ClusterTime, DiskState, MemoryBudget, Random } from '../../base/index.ts'
-import { EMPTY_BYTES, extended, isBelowReserve, LIMITS } from '../../base/index.ts'
+import type { Clock, ClusterTime, MemoryBudget, Random } from '../../base/index.ts'
+import { EMPTY_BYTES, extended, LIMITS } from '../../base/index.ts'
 import {
   errorValue,
   type Item,
@@ -8,7 +8,14 @@ import {
   storedBytesOf,
   type ViewRequest,
 } from '../../protocol/index.ts'
-import { type DataKey, type DataStore, DataStoreError, type PinnedData } from '../../storage/index.ts'
+import {
+  type DataKey,
+  type DataStore,
+  DataStoreError,
+  DiscardedRangeError,
+  type PinnedData,
+  type ViewHolder,
+} from '../../storage/index.ts'
 import { type Call, LocalCall, respondWithError } from '../replica/call.ts'
 import { notReady, snapshotLost } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -16,6 +23,7 @@ import { readRecord, secondsLeft } from '../replica/stored-record.ts'
 import type { BulkService } from '../snapshots/bulk-service.ts'
 import { scanCost } from '../turn/read-scheduler.ts'
 import type { StoreContext } from '../turn/store-context.ts'
+import type { ViewPlan } from '../upkeep/view-space.ts'
 import { revisionsOf, serveRevisions } from './shard-revisions.ts'
 import { isBarrierTooOld, isUnchanged, type Mark, markOf, SharedBarrier, showsAllWrites } from './shared-barrier.ts'
 import { exceededLimit, UNCHARGED_VIEWS, type ViewUsage } from './view-limits.ts'
@@ -27,7 +35,8 @@ import { exceededLimit, UNCHARGED_VIEWS, type ViewUsage } from './view-limits.ts
  * every release follows every pin. On release, a store verifies that its log has not grown and that it still leads in
  * the same term, so no other leader accepted a write either.
  *
- * A view stays on this store until it is closed or expires, even if its shard splits, merges or moves.
+ * A view stays on this store until it is closed or expires, even if its shard splits, merges or moves. It also
+ * ends if the store needs the disk space that it holds; see `upkeep/view-space.ts`.
  */
 
 /** A larger overlay is flushed first, because a view retains the unflushed writes. */
@@ -66,7 +75,6 @@ interface ViewsOptions {
   readonly data: DataStore
   readonly bulk: BulkService
   readonly memory: MemoryBudget
-  readonly diskState: () => DiskState
   /** Flushes the overlay. */
   readonly flush: () => Promise<unknown>
 }
@@ -81,6 +89,7 @@ export class PinnedViews {
   #barrierLiftedMs = 0
   /** When a barrier last rejected a transaction. */
   #refusedMs = Number.NEGATIVE_INFINITY
+  #hurriesBackups = false
   #isClosed = false
 
   constructor(options: ViewsOptions) {
@@ -247,14 +256,15 @@ export class PinnedViews {
     const nowMs = clock.nowMs()
     const { start, end } = request
     const revisions = revisionsOf(replicas, { start, end }, time)
+    const usage = this.#usageOf(request)
     const view: View = {
       // Random, so that ids are not reused after a restart.
       id: random.below(2 ** 22) * 2 ** 31 + random.below(2 ** 31),
-      data: data.pin({ start, end }, revisions.spans),
+      data: data.pin({ start, end }, revisions.spans, holderOf(usage)),
       ...revisions,
       marks: replicas.map(markOf),
       takenMs: nowMs,
-      ...this.#usageOf(request),
+      ...usage,
       clusterMs: revisions.cut.clusterMs,
       barrier,
       isSound: false,
@@ -281,8 +291,13 @@ export class PinnedViews {
     else if (!view.isSound)
       respondWithError(call, snapshotLost(this.#options.store.id, 'its creation was not completed'))
     else if (request.kind === 'view') call.respond(pinnedReply(view))
-    else if (request.kind === 'export-view') this.#respond(call, view, this.#options.bulk.export(view, request))
+    else if (request.kind === 'export-view') this.#export(call, view, request)
+    else if (request.kind === 'discard-view-range') discard(call, view, request)
     else this.#read(call, view, request)
+  }
+
+  #export(call: Call, view: View, request: ViewRequest & { readonly kind: 'export-view' }): void {
+    this.#respond(call, view, this.#options.bulk.export(view, request, view.isBackup && this.#hurriesBackups))
   }
 
   #read(call: Call, view: View, request: ViewRequest & { readonly kind: 'read-view' | 'scan-view' }): void {
@@ -351,6 +366,10 @@ export class PinnedViews {
       (error: unknown) => {
         if (!(error instanceof DataStoreError)) throw error
         const { store, data } = this.#options
+        if (error instanceof DiscardedRangeError) {
+          respondWithError(call, { ...snapshotLost(store.id, error.message), reason: 'range-discarded' })
+          return
+        }
         // The data store determines which replicas own these records now.
         if (error.code === 'DAMAGED') for (const span of view.spans) data.examine(span)
         this.#forceRelease(view, error.message)
@@ -361,17 +380,19 @@ export class PinnedViews {
 
   /** Called several times a second. */
   sweep(nowMs: number): void {
-    if (this.#views.size === 0) return
-    const disk = this.#options.diskState()
     for (const view of this.#views.values()) {
-      // A backup may use the first half of the reserve. The rest is needed to free space.
-      const isShort = view.isBackup ? disk === 'exhausted' : isBelowReserve(disk)
       const idleMs = nowMs - view.usedMs
       if (!view.isSound && idleMs > UNRELEASED_MS_MAX) this.#forceRelease(view, 'its creation was not completed')
       else if (idleMs > LIMITS.pinnedViewIdleMsMax) this.#forceRelease(view, 'it was not read for a minute')
       else if (nowMs - view.takenMs > LIMITS.pinnedViewAgeMsMax) this.#forceRelease(view, 'it was a day old')
-      else if (isShort) this.#forceRelease(view, 'its disk is nearly full, and the snapshot keeps what is overwritten')
     }
+  }
+
+  /** Called after each measurement of the disk. */
+  applyPlan({ ends, hurriesBackups }: ViewPlan): void {
+    this.#hurriesBackups = hurriesBackups
+    for (const view of this.#views.values())
+      if (ends[holderOf(view)]) this.#forceRelease(view, 'it needed the disk space of the overwritten values')
   }
 
   #forceRelease(view: View, reason: string): void {
@@ -389,6 +410,18 @@ export class PinnedViews {
     this.#isClosed = true
     for (const barrier of this.#barriers.keys()) barrier.end()
     for (const view of this.#views.values()) this.#forceRelease(view, 'the store was stopped')
+  }
+}
+
+function holderOf({ isBackup }: ViewUsage): ViewHolder {
+  return isBackup ? 'backup' : 'client'
+}
+
+function discard(call: Call, view: View, { start, end }: KeySpan): void {
+  if (view.data.discard({ start, end })) call.respond({ kind: 'done' })
+  else {
+    const message = `discarded ranges must not cut a snapshot into more than ${LIMITS.pinnedViewPartsMax} parts`
+    respondWithError(call, errorValue('INVALID_ARGUMENT', message, { hint: 'Discard adjacent ranges.' }))
   }
 }
 

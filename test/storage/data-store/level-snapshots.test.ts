@@ -241,6 +241,43 @@ test('without disk space, the snapshot is lost and the write succeeds', async (t
   assert.deepEqual(await scan(small, ALL), records(4, 'new'))
 })
 
+test('while writes are rejected, only clients and backups may hold a quarter of the free space', async (t) => {
+  const { kv } = await open(t)
+  let freeMiB = 20
+  const statfs = t.mock.method(promises, 'statfs', async () => ({ frsize: MiB, blocks: 400, bavail: freeMiB }))
+  syncBuiltinESMExports()
+  t.after(() => {
+    statfs.mock.restore()
+    syncBuiltinESMExports()
+  })
+  await write(kv, records(3, 'old'.padEnd(MiB)))
+  kv.undoLog.freeBytesMin = 30 * MiB
+  kv.undoLog.rejectsWrites = true
+  const [replica, backup] = [kv.snapshot([ALL]), kv.snapshot([ALL], 'backup')]
+  assert.equal(kv.undoLog.needsFreeBytes, true)
+  await write(kv, records(3, undefined))
+  await assert.rejects(scan(replica, ALL), withCode('IO_ERROR'))
+  assert.deepEqual(await scan(backup, ALL), records(3, 'old'.padEnd(MiB)))
+  assert.equal(kv.undoLog.needsFreeBytes, false, 'compactions do not wait for the backup')
+  freeMiB = 10
+  await poll('the segment is deleted', 30_000, () => !kv.undoLog.hasSnapshots)
+  await assert.rejects(scan(backup, ALL), withCode('IO_ERROR'))
+})
+
+test("closing a client's snapshot frees its space while a backup is open", async (t) => {
+  const { kv, undo } = await open(t)
+  await write(kv, megabyte(0))
+  const client = kv.snapshot([ALL], 'client')
+  await write(kv, megabyte(1))
+  const backup = kv.snapshot([ALL], 'backup')
+  const { heldBytes } = kv.undoLog.viewSpace
+  assert.deepEqual([Math.floor(heldBytes.client / MiB), heldBytes.backup], [1, 0])
+  await client.close()
+  await poll('the space is free', 30_000, () => kv.undoLog.viewSpace.freeingBytes === 0)
+  assert.equal(savedBytes(undo), 0)
+  assert.deepEqual(await scan(backup, ALL), megabyte(1))
+})
+
 test('a snapshot releases its space if the disk fills up while nothing is written', async (t) => {
   const { kv, undo } = await open(t)
   await write(kv, records(4, 'old'.padEnd(MiB)))

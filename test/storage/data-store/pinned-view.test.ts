@@ -3,13 +3,20 @@ import assert from 'node:assert/strict'
 import { readdirSync, statSync } from 'node:fs'
 import path from 'node:path'
 import { describe, type TestContext, test } from 'node:test'
-import { SeededRandom } from '../../../src/base/index.ts'
-import type { DataStore, PinnedData, ScanOptions } from '../../../src/storage/index.ts'
+import { LIMITS, SeededRandom } from '../../../src/base/index.ts'
+import { type DataStore, DiscardedRangeError, type PinnedData, type ScanOptions } from '../../../src/storage/index.ts'
 import { poll } from '../../../tools/dev/cluster/poll.ts'
 import { bytes, engines, openStore, temporaryDirectory, text, withCode } from './support.ts'
 
 const GROUP = 7
 const KEYS = Array.from({ length: 40 }, (_, i) => `k${String(i).padStart(2, '0')}`)
+const ALL = { start: '', end: undefined }
+
+async function writeAll(store: DataStore, value: string): Promise<void> {
+  for (const key of KEYS) store.put(GROUP, key, bytes(value))
+  store.setState(GROUP, bytes('state'))
+  await store.flush()
+}
 
 /** All pages, put together in ascending order. */
 async function readAll(
@@ -87,6 +94,40 @@ for (const engine of engines) {
       }
     })
 
+    test('a discarded range is unreadable in its view only, and earlier reads of it succeed', async (t) => {
+      const store = await open(t)
+      await writeAll(store, 'old')
+      const [other, view] = [store.pin(ALL, [ALL], 'backup'), store.pin(ALL, [ALL], 'backup')]
+      const page = { ...ALL, reverse: false, itemsMax: 100, bytesMax: 1 << 20, keysOnly: false }
+      const earlier = view.scan(page)
+      assert.equal(view.discard({ start: 'k10', end: 'k30' }), true)
+      await writeAll(store, 'new')
+      const old = KEYS.map((key) => `${key}=old`)
+      assert.equal((await earlier).items.filter(({ value }) => text(value) === 'old').length, KEYS.length)
+      for (const key of ['k10', 'k29']) await assert.rejects(view.getMany(['k00', key]), DiscardedRangeError)
+      for (const range of [ALL, { start: '', end: 'k10\0' }, { start: 'k29', end: 'k31' }])
+        await assert.rejects(view.scan({ ...page, ...range }), DiscardedRangeError)
+      assert.deepEqual(await readAll(view, { start: '', end: 'k10' }, false, 7), old.slice(0, 10))
+      assert.deepEqual(await readAll(view, { start: 'k30', end: undefined }, true, 7), old.slice(30))
+      assert.deepEqual(await readAll(other, ALL, false, 7), old)
+    })
+
+    test('a view holds the space of later writes and of a removed replica, until it closes', async (t) => {
+      const store = await open(t)
+      const value = 'v'.repeat(1_000)
+      const heldKeys = (): number => Math.floor(store.viewSpace.heldBytes.client / value.length)
+      await writeAll(store, value)
+      for (const change of [() => writeAll(store, value), () => store.destroyGroup(GROUP, ALL)]) {
+        const view = store.pin(ALL, [ALL], 'client')
+        assert.equal(heldKeys(), 0)
+        await change()
+        assert.ok(heldKeys() >= KEYS.length && heldKeys() < 1.2 * KEYS.length, `${heldKeys()}`)
+        assert.equal(store.viewSpace.heldBytes.backup, 0)
+        await view.close()
+        assert.equal(heldKeys(), 0)
+      }
+    })
+
     test('a store that closes ends the views that are open', async (t) => {
       const store = await open(t)
       store.put(GROUP, 'a', bytes('1'))
@@ -99,6 +140,21 @@ for (const engine of engines) {
     })
   })
 }
+
+test('LevelDB saves nothing for a discarded range, and a view has a limited number of parts', async (t) => {
+  const store = await openStore({ kind: 'classic-level', directory: temporaryDirectory() })
+  t.after(() => store.close())
+  await writeAll(store, 'v'.repeat(10_000))
+  const view = store.pin(ALL, [ALL], 'backup')
+  view.discard({ start: '', end: 'k30' })
+  await writeAll(store, 'new')
+  assert.equal(Math.floor(store.viewSpace.heldBytes.backup / 10_000), 10)
+
+  for (let part = 1; part < LIMITS.pinnedViewPartsMax; part++)
+    assert.equal(view.discard({ start: `z${part}.a`, end: `z${part}.b` }), true)
+  assert.equal(view.discard({ start: 'k35', end: 'k36' }), false)
+  assert.equal((await view.getMany(['k35']))[0]?.length, 10_000)
+})
 
 test('LevelDB gives back the space of what was overwritten when a view has closed', async (t) => {
   const directory = temporaryDirectory()

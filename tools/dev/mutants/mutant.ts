@@ -146,6 +146,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/storage/data-store/pinned-view.test.ts',
     'test/storage/data-store/overlay-copies.test.ts',
     'test/store/pinned-views.test.ts',
+    'test/store/view-space.test.ts',
   ],
   'backup-writers': ['test/backup/lease.test.ts', 'test/backup/writers.slow.test.ts'],
   resume: ['test/tools/import.test.ts', 'test/transfer/resume-target.slow.test.ts'],

@@ -13,6 +13,7 @@ const REASONS: Readonly<Record<NonNullable<ErrorValue['reason']>, string>> = {
   'cluster-replaced': 'the call began in a cluster that another one has since replaced.',
   'lease-lost': 'the caller no longer holds its lock or job.',
   'rate-limit': 'the token has exceeded its rate.',
+  'range-discarded': 'the read overlaps a range that was discarded from its snapshot.',
 }
 
 export function errorsPage(): string {

@@ -1,4 +1,7 @@
-/** Reads a snapshot as backup chunks or range checksums. The gateway forwards chunks without decoding them. */
+/**
+ * Reads a snapshot as backup chunks or range checksums, and discards the ranges that have been copied. The gateway
+ * forwards chunks without decoding them.
+ */
 import { z } from 'zod'
 import type { Key } from '../../../../shard-map/index.ts'
 import { type ChunkEncoding, type ChunkHeader, ttlChecksumOf } from '../../../chunks/index.ts'
@@ -10,10 +13,14 @@ import { isEmptyRange, rangeOf } from '../kv/range.ts'
 
 const RAW_TYPE = 'application/octet-stream'
 
-const parameters: readonly ParameterDefinition[] = [
+const rangeParameters: readonly ParameterDefinition[] = [
   { in: 'path', name: 'id', description: 'The snapshot id', required: true },
   { in: 'query', name: 'start', description: 'The first key of the range' },
   { in: 'query', name: 'end', description: 'The key after the range' },
+]
+
+const parameters: readonly ParameterDefinition[] = [
+  ...rangeParameters,
   { in: 'query', name: 'unthrottled', description: 'Do not slow down for other requests', schema: z.boolean() },
 ]
 
@@ -55,6 +62,22 @@ export function chunkRoutes(): RouteDefinition[] {
         { status: 200, description: 'One page', content: [{ type: 'application/json', schema: checksumDocument }] },
       ],
     },
+    {
+      ...common,
+      method: 'DELETE',
+      role: 'read',
+      path: '/snapshots/{id}/range',
+      handler: discardRange,
+      operationId: 'discardSnapshotRange',
+      summary: 'Give up a range of a snapshot, so that the stores need not keep its overwritten values',
+      parameters: rangeParameters,
+      responses: [
+        {
+          status: 204,
+          description: 'Later reads that overlap the range fail with SNAPSHOT_LOST, except on stores before 0.7.0',
+        },
+      ],
+    },
   ]
 }
 
@@ -68,6 +91,18 @@ async function sendChunk(exchange: Exchange): Promise<void> {
 async function sendChecksum(exchange: Exchange): Promise<void> {
   const { keys, checksum, bytes, next } = await read(exchange, 'checksum')
   exchange.sendJson(200, { keys, checksum, ttlChecksum: ttlChecksumOf({ bytes }), next })
+}
+
+async function discardRange(exchange: Exchange): Promise<void> {
+  const { query, signal, services, grant } = exchange
+  const range = rangeOf(query)
+  const options = () => ({ timeoutMs: exchange.remainingMs, signal })
+  if (isEmptyRange(range)) throw invalidArgument('start must be less than end')
+  const snapshot = await services.router.findSnapshot(exchange.pathParameter('id'), options())
+  // As for closing it, because this affects every reader of the snapshot.
+  grant?.requireRange(snapshot.start, snapshot.end)
+  await snapshot.discard(range, options())
+  exchange.sendEmpty(204)
 }
 
 async function read(exchange: Exchange, encoding: ChunkEncoding): Promise<ChunkHeader & { bytes: Uint8Array }> {

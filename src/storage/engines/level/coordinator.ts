@@ -2,6 +2,7 @@
  * The part of a LevelDB database that all its handles share: the write gate and the undo log. Both live on the main
  * thread, and workers reach them through `worker-link.ts`.
  */
+import type { ViewHolder } from '../../data-store.ts'
 import type { EngineKey, EngineRange } from '../../kv-store.ts'
 import type { Suspendable } from './level-handle.ts'
 import type { PreImages } from './undo/pre-images.ts'
@@ -19,7 +20,7 @@ export interface Coordinator {
    */
   recover(suspects: readonly EngineRange[]): Promise<boolean>
   /** Starts to save the pre-images of all keys in the ranges. */
-  retain(ranges: readonly EngineRange[]): PreImages
+  retain(ranges: readonly EngineRange[], holder?: ViewHolder): PreImages
   close(): Promise<void>
 }
 
@@ -51,8 +52,8 @@ export class LocalCoordinator implements Coordinator {
     })
   }
 
-  retain(ranges: readonly EngineRange[]): PreImages {
-    return this.undoLog.retain(ranges)
+  retain(ranges: readonly EngineRange[], holder?: ViewHolder): PreImages {
+    return this.undoLog.retain(ranges, holder)
   }
 
   close(): Promise<void> {

@@ -9,7 +9,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { assert, extended, isError } from '../../../base/index.ts'
-import { DataStoreError } from '../../data-store.ts'
+import { DataStoreError, type ViewHolder } from '../../data-store.ts'
 import { tableBytesFor } from '../../directory/file-sizes.ts'
 import type { Compression } from '../../directory/table-compression.ts'
 import { removeOwnFiles } from '../../files/index.ts'
@@ -268,14 +268,14 @@ export class LevelKvStore implements KvStore {
     return this.#reads.briefSnapshot(this.#verifier?.begin())
   }
 
-  snapshot(ranges: readonly EngineRange[]): EngineSnapshot {
+  snapshot(ranges: readonly EngineRange[], holder?: ViewHolder): EngineSnapshot {
     const check = this.#verifier?.begin()
     return undoSnapshot(
       {
         getMany: (keys) => this.#reads.getMany(keys, check),
         iterate: (range, options) => this.#reads.iterate(range, extended(options, { keysOnly: false }), check),
       },
-      this.#coordinator.retain(ranges),
+      this.#coordinator.retain(ranges, holder),
     )
   }
 

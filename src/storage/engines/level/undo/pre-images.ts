@@ -21,6 +21,8 @@ export interface PreImages {
   get(keys: readonly EngineKey[]): Promise<(PreImage | undefined)[]>
   /** Returns the first page of the range, of about a MiB at most. */
   scan(range: EngineRange, reverse: boolean, itemsMax: number): Promise<PreImagePage>
+  /** Saves no further pre-images outside these ranges, which must not be read again. Absent in workers. */
+  narrow?(ranges: readonly EngineRange[]): void
   /** May be called repeatedly. */
   release(): void
 }

@@ -7,10 +7,11 @@
  *
  * Snapshots share their pre-images within a segment, whose space is freed when its last snapshot closes. New snapshots
  * start another segment once the current one holds garbage, so that overlapping snapshots cannot keep it forever.
+ * Clients, backups and replicas have separate segments, so that ending the snapshots of one of them frees its space.
  */
 import path from 'node:path'
 import { setImmediate as yieldToLoop } from 'node:timers/promises'
-import { DataStoreError } from '../../../data-store.ts'
+import { DataStoreError, type ViewHolder, type ViewSpace } from '../../../data-store.ts'
 import type { EngineKey, EngineRange } from '../../../kv-store.ts'
 import type { PreImages } from './pre-images.ts'
 import { type SegmentOptions, UndoSegment, type UndoSpace } from './undo-segment.ts'
@@ -21,18 +22,19 @@ const GARBAGE_BYTES_MAX = 4 * 1024 * 1024
 const SLICE_KEYS = 4_096
 
 interface OpenSnapshot {
-  readonly ranges: readonly EngineRange[]
+  ranges: readonly EngineRange[]
   loss?: DataStoreError
 }
 
 export class UndoLog implements UndoSpace {
   freeBytesMin = 0
+  rejectsWrites = false
   savedBytes = 0
   readonly #options: SegmentOptions
   /** Oldest first. */
   readonly #segments = new Set<UndoSegment>()
   readonly #open = new Set<OpenSnapshot>()
-  readonly #deletions = new Set<Promise<void>>()
+  readonly #deletions = new Map<UndoSegment, Promise<void>>()
   readonly #closed = new DataStoreError('CLOSED', 'the snapshot is closed')
   #lastSnapshot = 0
 
@@ -44,9 +46,21 @@ export class UndoLog implements UndoSpace {
     return this.#segments.size > 0
   }
 
-  retain(ranges: readonly EngineRange[]): PreImages {
+  /** Whether a snapshot would be lost if a compaction left less than `freeBytesMin`. */
+  get needsFreeBytes(): boolean {
+    return [...this.#segments].some(({ holder }) => holder === undefined || !this.rejectsWrites)
+  }
+
+  get viewSpace(): ViewSpace {
+    const heldBytes = { client: 0, backup: 0 }
+    for (const { holder, diskBytes } of this.#segments) if (holder !== undefined) heldBytes[holder] += diskBytes
+    const freeingBytes = [...this.#deletions.keys()].reduce((sum, { diskBytes }) => sum + diskBytes, 0)
+    return { heldBytes, isFreedAtOnce: true, freeingBytes }
+  }
+
+  retain(ranges: readonly EngineRange[], holder?: ViewHolder): PreImages {
     const snapshot = ++this.#lastSnapshot
-    const segment = this.#segmentFor(snapshot)
+    const segment = this.#segmentFor(snapshot, holder)
     segment.add(snapshot, ranges)
     const open: OpenSnapshot = { ranges }
     this.#open.add(open)
@@ -58,6 +72,10 @@ export class UndoLog implements UndoSpace {
       scan: async (range, reverse, itemsMax) => {
         const page = await read((file) => file.scan(snapshot, range, reverse, itemsMax))
         return { entries: page?.entries ?? [], lastKey: page?.lastKey, emptyRanges: segment.emptyRangesOf(snapshot) }
+      },
+      narrow: (kept) => {
+        open.ranges = kept
+        segment.narrow(snapshot, kept)
       },
       release: () => {
         this.#open.delete(open)
@@ -89,15 +107,16 @@ export class UndoLog implements UndoSpace {
 
   async close(): Promise<void> {
     for (const segment of this.#segments) this.#destroy(segment, this.#closed)
-    await Promise.all(this.#deletions)
+    await Promise.all(this.#deletions.values())
   }
 
-  #segmentFor(snapshot: number): UndoSegment {
-    const newest = [...this.#segments].at(-1)
-    const garbageBytesMax = GARBAGE_BYTES_MAX * 2 ** Math.max(0, this.#segments.size - 2)
+  #segmentFor(snapshot: number, holder: ViewHolder | undefined): UndoSegment {
+    const segments = [...this.#segments].filter((segment) => segment.holder === holder)
+    const newest = segments.at(-1)
+    const garbageBytesMax = GARBAGE_BYTES_MAX * 2 ** Math.max(0, segments.length - 2)
     if (newest !== undefined && newest.garbageBytes < garbageBytesMax) return newest
     const directory = path.join(this.#options.directory, String(snapshot))
-    const segment: UndoSegment = new UndoSegment({ ...this.#options, directory }, this, (reason) =>
+    const segment: UndoSegment = new UndoSegment({ ...this.#options, directory }, holder, this, (reason) =>
       this.#destroy(segment, reason),
     )
     this.#segments.add(segment)
@@ -106,7 +125,7 @@ export class UndoLog implements UndoSpace {
 
   #destroy(segment: UndoSegment, reason: DataStoreError): void {
     if (!this.#segments.delete(segment)) return
-    const deletion = segment.destroy(reason).finally(() => this.#deletions.delete(deletion))
-    this.#deletions.add(deletion)
+    const deletion = segment.destroy(reason).finally(() => this.#deletions.delete(segment))
+    this.#deletions.set(segment, deletion)
   }
 }

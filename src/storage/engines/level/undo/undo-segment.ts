@@ -6,7 +6,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { errorMessage } from '../../../../base/index.ts'
 import { inRange } from '../../../data-keys.ts'
-import { DataStoreError } from '../../../data-store.ts'
+import { DataStoreError, FULL_DISK_VIEW_SHARE, type ViewHolder } from '../../../data-store.ts'
 import { diskSpaceOf } from '../../../directory/disk-space.ts'
 import type { Compression } from '../../../directory/table-compression.ts'
 import { removeOwnFiles } from '../../../files/index.ts'
@@ -45,19 +45,24 @@ export interface SegmentOptions {
 export interface UndoSpace {
   /** Snapshots are lost rather than leave less disk space than this. */
   readonly freeBytesMin: number
+  /** While it is true, the views of clients and backups may instead hold a share of whatever is free. */
+  readonly rejectsWrites: boolean
   /** The disk space of all pre-images that were saved since the engine opened. */
   savedBytes: number
 }
 
 interface Member {
-  readonly ranges: readonly EngineRange[]
+  ranges: readonly EngineRange[]
   /** Equal for equal ranges. */
-  readonly signature: string
+  signature: string
   readonly empty: EmptyRanges
   savedBytes: number
 }
 
 export class UndoSegment {
+  readonly holder: ViewHolder | undefined
+  /** The size of its files, with an estimate for the index. */
+  diskBytes = 0
   /** The bytes that were saved for snapshots that have closed. */
   garbageBytes = 0
   readonly #options: SegmentOptions
@@ -76,7 +81,13 @@ export class UndoSegment {
   /** Why the segment has ended. */
   #end: DataStoreError | undefined
 
-  constructor(options: SegmentOptions, space: UndoSpace, onFailure: (error: DataStoreError) => void) {
+  constructor(
+    options: SegmentOptions,
+    holder: ViewHolder | undefined,
+    space: UndoSpace,
+    onFailure: (error: DataStoreError) => void,
+  ) {
+    this.holder = holder
     this.#onFailure = onFailure
     this.#space = space
     this.#options = options
@@ -84,6 +95,13 @@ export class UndoSegment {
 
   add(snapshot: number, ranges: readonly EngineRange[]): void {
     this.#members.set(snapshot, { ranges, signature: JSON.stringify(ranges), empty: new EmptyRanges(), savedBytes: 0 })
+  }
+
+  narrow(snapshot: number, ranges: readonly EngineRange[]): void {
+    const member = this.#members.get(snapshot)
+    if (member === undefined) return
+    member.ranges = ranges
+    member.signature = JSON.stringify(ranges)
   }
 
   /** Returns whether no snapshot is left. */
@@ -164,6 +182,7 @@ export class UndoSegment {
     await this.#checkSpace(file, bytes)
     await file.append(overwrites, blocks)
     this.#space.savedBytes += bytes
+    this.diskBytes += bytes
   }
 
   /** Divides the disk space of the values among their snapshots, by uncompressed size, and returns the total. */
@@ -218,7 +237,9 @@ export class UndoSegment {
     const { directory, compactionBytes, compactedBytes } = this.#options
     const hasRoom = async (writtenBytes: number): Promise<boolean> => {
       const freeBytes = ((await diskSpaceOf(directory))?.availableBytes ?? Number.POSITIVE_INFINITY) - bytes
-      const { freeBytesMin } = this.#space
+      const { freeBytesMin, rejectsWrites } = this.#space
+      const isSmallView = this.holder !== undefined && this.diskBytes + bytes <= FULL_DISK_VIEW_SHARE * freeBytes
+      if (rejectsWrites && isSmallView) return true
       return freeBytes >= Math.max(freeBytesMin, compactionBytes() - writtenBytes + WRITERS_SHARE * freeBytesMin)
     }
     // The second measurement lists every table, so it is made only near the limit.

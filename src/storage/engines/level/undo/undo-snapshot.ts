@@ -35,6 +35,7 @@ export function undoSnapshot(live: Omit<EngineSnapshot, 'close'>, preImages: Pre
         range,
         options.reverse,
       ),
+    narrow: (ranges) => preImages.narrow?.(ranges),
     close: async () => preImages.release(),
   }
 }
