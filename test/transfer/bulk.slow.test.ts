@@ -76,6 +76,24 @@ for (const format of ['ndjson', 'binary']) {
   })
 }
 
+test('a backup discards only what its checkpoint lists, and needs no gateway that supports this', async (t) => {
+  const [source, folder] = [await startSource(t), temporaryFolder(t)]
+  const discards: { end: string; saved: string[] }[] = []
+  const proxy = await startProxy(t, source, (url) => {
+    if (!url.includes('/range?')) return undefined
+    const backup = readdirSync(folder).find((name) => !name.includes('.json')) ?? ''
+    const { files } = JSON.parse(readFileSync(path.join(folder, backup, 'unfinished.json'), 'utf8'))
+    const saved = files.map(({ last }: { last: string }) => Buffer.from(last, 'base64').toString('latin1'))
+    discards.push({ end: unescape(url.slice(url.indexOf('end=') + 4)), saved })
+    return { problem: { status: 404, code: 'ROUTE_NOT_FOUND' } }
+  })
+  assert.equal((await flotilla(proxy, 'backup', folder)).keys, 604)
+  assert.deepEqual(
+    discards.map(({ end, saved }) => saved.includes(end)),
+    [true, true],
+  )
+})
+
 test('a restore resumes an earlier file although a later one is complete', async (t) => {
   const [source, target, folder] = [await startSource(t), await startTarget(t), temporaryFolder(t)]
   await flotilla(await startProxy(t, source), 'backup', folder, '--format', 'binary')
@@ -204,6 +222,12 @@ test('the bulk routes validate their input and respect roles and prefixes', asyn
     (await send(token, '/snapshots', body)).headers.get('location')
   const [all, own] = [await snapshot('reader', '{}'), await snapshot('shop', '{"prefix":"shop/"}')]
   for (const route of ['chunk', 'checksum']) assert.equal((await send('shop', `${all}/${route}`)).status, 403)
+  const discard = (token: string, query: string) =>
+    fetch(`${base}${all}/range?${query}`, { method: 'DELETE', headers: { Authorization: `Bearer ${token}` } })
+  assert.equal((await discard('shop', 'start=shop/1&end=shop/2')).status, 403)
+  assert.equal((await discard('reader', 'end=shop/2')).status, 204)
+  assert.equal((await send('reader', `${all}/checksum?start=shop/1`)).status, 410)
+  assert.equal((await send('reader', `${all}/checksum?start=shop/2`)).status, 200)
   for (const query of ['format=csv', 'start=b&end=a', 'start=z'])
     assert.equal((await send('shop', `${own}/chunk?${query}`)).status, 400)
   const pages = await Promise.all(

@@ -1,6 +1,8 @@
 /**
  * The checkpoint of a backup in progress, stored in its lease. If the writer dies, another process can resume from the
  * checkpoint while the snapshot still exists. A backup with a live writer is never taken over.
+ *
+ * The writer discards from the snapshot only what a durable checkpoint lists, so a successor can read all that it needs.
  */
 
 import type { SnapshotDocument } from '../../src/gateway/documents/index.ts'
@@ -19,7 +21,7 @@ export interface BackupCheckpoint {
   readonly fileFormat: FileFormat
   /** The keys between the ranges of a full backup, in base64. Each range resumes after its last file. */
   readonly cuts: readonly string[]
-  /** The completed data files or, for an incremental backup, delta files. */
+  /** The completed data files or, for an incremental backup, delta files, in key order. */
   readonly files: readonly BackupFile[]
   readonly incremental?:
     | {

@@ -23,9 +23,11 @@ export async function copyRanges(run: CopyRun): Promise<BackupFile[]> {
     let writer: RecordFileWriter | undefined
     const finishFile = async (): Promise<void> => {
       if (writer === undefined) return
-      files.push(await writer.finish())
+      const file = await writer.finish()
+      files.push(file)
       writer = undefined
       await checkpoint()
+      await run.discardCopied(lane.client, span.start, file.last)
     }
     try {
       for await (const chunk of run.chunks(lane.client, span, files.at(-1)?.last, format)) {

@@ -1,10 +1,12 @@
 /** The bookkeeping that the ranges of one backup share: ownership, progress, throttling and interruption. */
 
+import type { Key } from '../../shard-map/index.ts'
 import type { KeySpan } from '../../src/protocol/index.ts'
-import type { HttpClient, Session } from '../cli/index.ts'
+import { CliError, type HttpClient, type Session } from '../cli/index.ts'
 import { ProgressLine } from '../cli/progress.ts'
 import { pause } from '../cli/retry.ts'
 import { type Chunk, type FileFormat, readChunks } from '../transfer/bulk/read-chunks.ts'
+import { boundsOf, keyFromBase64 } from '../transfer/keys.ts'
 import type { BackupCheckpoint } from './checkpoint.ts'
 import type { Lease } from './lease.ts'
 import { keysOf } from './manifest.ts'
@@ -64,6 +66,22 @@ export class CopyRun implements BackupInProgress {
     this.#aliveMs = this.session.context.clock.wallMs()
     this.#renewal = this.lease.renew()
     return this.#renewal
+  }
+
+  /**
+   * Lets the stores forget the keys from `start` up to `last`, which is in base64. A durable checkpoint must include
+   * them, because they cannot be read again. `last` itself stays readable, for `keepSnapshot`.
+   */
+  async discardCopied(client: HttpClient, start: Key, last: string): Promise<void> {
+    const end = keyFromBase64(last)
+    if (end <= start) return
+    const path = `/snapshots/${this.state.snapshot.id}/range?${boundsOf({ start, end }).join('&')}`
+    try {
+      await client.send({ method: 'DELETE', path, isIdempotent: true })
+    } catch (error) {
+      // It only saves space, and gateways before 0.7.0 lack the route. The next read reports a lost snapshot.
+      if (!(error instanceof CliError)) throw error
+    }
   }
 
   /** Yields the non-empty chunks of a range after the key `after`, which is in base64. */

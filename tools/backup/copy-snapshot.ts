@@ -2,11 +2,10 @@
 
 import { present } from '../../src/base/index.ts'
 import { decodeBlock, linesOfRecords } from '../../src/chunks/index.ts'
-import type { SnapshotDocument } from '../../src/gateway/documents/index.ts'
 import type { Session } from '../cli/index.ts'
 import { type RetryOptions, withRetries } from '../cli/retry.ts'
 import { estimateKeys } from '../cli/shard-ranges.ts'
-import { ALL_KEYS } from '../transfer/keys.ts'
+import { ALL_KEYS, keyFromBase64 } from '../transfer/keys.ts'
 import { scanPages } from '../transfer/scan.ts'
 import { Comparison } from './changes.ts'
 import { type BackupCheckpoint, writeCheckpoint } from './checkpoint.ts'
@@ -33,11 +32,12 @@ export async function copySnapshot(session: Session, place: BackupInProgress, op
 
 /** Compares the snapshot with the base in one pass, and saves a checkpoint after each file's worth of records. */
 async function copyChanges(run: CopyRun, done: NonNullable<BackupCheckpoint['incremental']>): Promise<Contents> {
-  const { session, backup, state } = run
+  const { session, backup } = run
+  let { state } = run
   // After a mass deletion, many base files are read between two chunks. Renew the snapshot and ownership meanwhile.
   const keepAlive = async (): Promise<void> => {
     run.options.interrupted()
-    await keepSnapshot(session, state.snapshot)
+    await keepSnapshot(session, state)
     await run.heartbeat()
   }
   const after = done.last === undefined ? undefined : Buffer.from(done.last, 'base64')
@@ -53,7 +53,9 @@ async function copyChanges(run: CopyRun, done: NonNullable<BackupCheckpoint['inc
       unsavedBytes += chunk.rawBytes
       if (unsavedBytes < FILE_BYTES) continue
       const files = await series.cut()
-      await writeCheckpoint(run.lease, { ...state, files, incremental: { ...done, keys, last: chunk.last } })
+      state = { ...state, files, incremental: { ...done, keys, last: chunk.last } }
+      await writeCheckpoint(run.lease, state)
+      await run.discardCopied(session.client, '', chunk.last)
       unsavedBytes = 0
     }
     await series.add(comparison.rest())
@@ -68,10 +70,13 @@ async function copyChanges(run: CopyRun, done: NonNullable<BackupCheckpoint['inc
 /** Extends the snapshot's idle timeout by reading from it. Rejects if the snapshot is lost. */
 export async function keepSnapshot(
   session: Session,
-  snapshot: SnapshotDocument,
+  { snapshot, files, incremental }: BackupCheckpoint,
   retries?: RetryOptions,
 ): Promise<void> {
+  // Any key before the highest copied one may have been discarded.
+  const copied = incremental === undefined ? files.at(-1)?.last : incremental.last
   await scanPages(session, {
+    span: { start: keyFromBase64(copied ?? ''), end: undefined },
     snapshot: snapshot.id,
     limit: 1,
     retry: (read) => withRetries(session, read, retries),

@@ -129,7 +129,7 @@ async function canResume(session: Session, state: BackupCheckpoint, options: Bac
   const ids = await withRetries(session, (untilMs) => clusterIds(session, untilMs))
   if (isReplaced({ ids: state.cluster }, { ids })) return false
   try {
-    await keepSnapshot(session, state.snapshot, { attemptsMax: 1 })
+    await keepSnapshot(session, state, { attemptsMax: 1 })
     return true
   } catch (error) {
     if (!isSnapshotUnreadable(error)) throw error
