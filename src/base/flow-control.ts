@@ -30,6 +30,12 @@ export const FLOW = {
   /** The cost of a shard's waiting writes. Each costs its command and the overhead. */
   waitingBytesMax: LIMITS.uncommittedBytesMax,
   writeOverheadBytes: 512,
+  /** The time to save the pre-images of the unflushed writes, above which a flush starts and leaders pace writes. */
+  pacedBacklogMs: 250,
+  /** At this backlog, writes are admitted as fast as their pre-images are saved. */
+  targetBacklogMs: 1_000,
+  /** Above this backlog, the followers that add to it stop applying, because their leaders do not slow down. */
+  followerBacklogMs: 2_000,
   /** Keeps the queue of replies to one caller short. */
   callerBacklogBytes: 1.5 * LIMITS.answerValuesBytesMax,
   /** Each caller may have this backlog of replies, however large the total is. */

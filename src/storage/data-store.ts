@@ -279,6 +279,8 @@ export interface DataStore {
   /** Unflushed bytes. Above `storage.overlayBytes`, the caller should stop applying until a flush completes. */
   readonly overlayBytes: number
   readonly overFull: boolean
+  /** The share of the overlay's limit that is in use. Above 1, it is `overFull`. */
+  readonly overlayFullness: number
   /** Whether a flush should start now. Always true while `overFull`. */
   readonly wantsFlush: boolean
   /**
@@ -288,6 +290,12 @@ export interface DataStore {
   flush(): Promise<void>
   /** The total size of the old values that were saved for views. It shows that a long flush is making progress. */
   readonly undoBytes: number
+  /** The estimated time that flushes need to save the pre-images of the unflushed writes. 0 without an undo log. */
+  readonly preImageBacklogMs: number
+  /** The time that a flush has recently needed for each written key that a view covers. */
+  readonly preImageMsPerKey: number
+  /** Whether a write to the range may need a pre-image. */
+  isInView(range: KeyRange): boolean
   /** The size of a range in the engine's files: compressed, with garbage, and without writes that are still in memory. */
   diskBytes(range: KeyRange): Promise<number>
   /** Makes the engine write its memtable, so that `diskBytes` includes all flushed writes, if the disk has room. */

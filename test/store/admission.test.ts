@@ -41,7 +41,7 @@ function setUp() {
   const fetches: Parameters<ApplyReads['add']>[0][] = []
   const schedule = () => clock.soon(() => admission.dispatch(clock.nowMs()))
   const reads = { schedule, windowKeys: 64, add: fetches.push.bind(fetches) } as never as ApplyReads
-  const data = { peek: (key: string) => (key === 'cold' ? undefined : VALUE), overFull: false }
+  const data = { peek: (key: string) => (key === 'cold' ? undefined : VALUE), overFull: false, preImageBacklogMs: 0 }
   const hooks = { resume: (call: Call) => admitted.push(call), responded() {} }
   const options = { memory, hooks, data, clock } as never as LoopOptions
   const admission: Admission = new Admission(options, reads)

@@ -28,6 +28,7 @@ const CODE_RULES: readonly WordRule[] = [
       'src/broker/system-clock.ts': 'a broker started on its own is its own composition root',
       'src/storage/directory/lock-holder.ts': 'tells a person when this process began; decides nothing',
       'src/storage/directory/lock-file.ts': 'compares file times with real processes, and never runs in the simulator',
+      'src/storage/engines/level/undo/': 'times the reads of a real disk, and never runs in the simulator',
       'src/observe/logger.ts': 'the time of day in front of a line for people',
       'src/storage/snapshot/worker.ts': 'the entry file of a thread is its composition root',
       'src/subprocess/': 'supervises real processes, and never runs in the simulator',

@@ -47,6 +47,10 @@ export const FINDINGS = {
     'critical',
     'Keep their stores running. List the keys with `flotilla check consistency`, choose the right store, and add `--repair --keep STORE`.',
   ],
+  'apply-stalled': [
+    'warning',
+    "The store's storage engine is too slow for the writes. Check the volume's latency, write less, or close snapshots and backups.",
+  ],
   'snapshots-failing': [
     'warning',
     'Replicas cannot be added or repaired. `flotilla events --type snapshot_failed` shows the reasons.',

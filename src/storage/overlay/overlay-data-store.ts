@@ -2,7 +2,7 @@
  * The data store: an in-memory overlay of unflushed writes over an ordered engine. It merges reads, flushes on request,
  * and sequences snapshot installation and range deletion so that they survive crashes.
  */
-import { assert, type Clock, EMPTY_BYTES, isMetadataRow } from '../../base/index.ts'
+import { assert, type Clock, EMPTY_BYTES, FLOW, isMetadataRow } from '../../base/index.ts'
 import { belongsTo, EXPIRY_INDEX, expiryOf, expiryRowKey, metadataRowsOf, USER_KEYS_END } from '../data-keys.ts'
 import {
   type BulkWork,
@@ -54,6 +54,12 @@ import { PinnedView } from './pinned-view.ts'
 import { ReadCache } from './read-cache.ts'
 import { getInSlices } from './sliced-read.ts'
 import { encodeStates, StoredGroups, type StoredGroupsParts } from './stored-groups.ts'
+
+/**
+ * This much of a flush that saves pre-images does not count for the overlay's limit. A small overlay may be full when a
+ * view opens, and paced writes must continue during its flush.
+ */
+const SLOW_FLUSH_BYTES_MAX = 4 * 1024 * 1024
 
 /** The components and the recovered state. */
 export interface OverlayDataStoreParts extends StoredGroupsParts {
@@ -341,11 +347,38 @@ export class OverlayDataStore implements DataStore {
   }
 
   get overFull(): boolean {
-    return this.#overlay.bytes > this.#parts.overlayBytesMax
+    return this.overlayFullness > 1
+  }
+
+  get overlayFullness(): number {
+    const overlay = this.#overlay
+    const exemptBytes = this.#undoLog === undefined ? 0 : Math.min(overlay.frozen?.bytes ?? 0, SLOW_FLUSH_BYTES_MAX)
+    return overlay.bytes / (this.#parts.overlayBytesMax + exemptBytes)
   }
 
   get wantsFlush(): boolean {
-    return this.overFull || wantsEarlyFlush(this.#overlay, this.#parts.overlayBytesMax)
+    const { overlayBytesMax } = this.#parts
+    if (this.#overlay.bytes > overlayBytesMax || this.preImageBacklogMs > FLOW.pacedBacklogMs) return true
+    return wantsEarlyFlush(this.#overlay, overlayBytesMax)
+  }
+
+  /** Defined while flushes save pre-images. */
+  get #undoLog(): LevelKvStore['undoLog'] | undefined {
+    const undoLog = this.#parts.level?.undoLog
+    return undoLog?.hasSnapshots === true ? undoLog : undefined
+  }
+
+  get preImageBacklogMs(): number {
+    const undoLog = this.#undoLog
+    return undoLog === undefined ? 0 : undoLog.cost.msPerKey * this.#overlay.size
+  }
+
+  get preImageMsPerKey(): number {
+    return this.#undoLog?.cost.msPerCoveredKey ?? 0
+  }
+
+  isInView(range: KeyRange): boolean {
+    return this.#undoLog?.covers(engineRange(range)) === true
   }
 
   flush(): Promise<void> {

@@ -59,6 +59,13 @@ export class Overlay {
     return this.#active.bytes + this.#lazy.bytes + (this.#frozen?.bytes ?? 0)
   }
 
+  /** The unflushed writes, including those of a running flush. */
+  get size(): number {
+    const active = this.#active
+    const frozen = this.#frozen
+    return active.size + active.sortedRuns.size + (frozen === undefined ? 0 : frozen.size + frozen.sortedRuns.size)
+  }
+
   /** Written since the last flush began, and replaced by later writes. */
   get replacedBytes(): number {
     return this.#active.replacedBytes

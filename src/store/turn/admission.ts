@@ -5,6 +5,8 @@
  *
  * A few stored values of unknown size are admitted optimistically. Beyond that, the leader first reads the values to
  * measure them. Safety never depends on the sizes.
+ *
+ * While flushes are slow to save pre-images, writes of any size first pass the `WritePacer`.
  */
 import {
   assertFlowLimits,
@@ -26,6 +28,7 @@ import type { ApplyReads } from './apply-reads.ts'
 import { CommandWindow } from './command-window.ts'
 import type { FetchedValues } from './fetcher.ts'
 import type { LoopOptions } from './loop-hooks.ts'
+import { WritePacer } from './write-pacer.ts'
 
 const UNMEASURED_KEYS_MAX = 16
 /** After this time, or half of its timeout, a bulk write returns to its router, which retries it. */
@@ -63,7 +66,7 @@ export class Admission implements AdmissionObserver {
   readonly #shards = new WeakMap<Replica, ShardQueue>()
   /** The lanes that hold writes, in the order of their turns. */
   readonly #lanes = new Set<Lane>()
-  /** The writes that are queued or being measured. */
+  /** The writes that are queued, paced or being measured. */
   readonly #waiting = new Set<Write>()
   #readWindow: Usage = { amount: 0 }
   /** When a write last entered the read window, or the overlay was last full. */
@@ -72,11 +75,15 @@ export class Admission implements AdmissionObserver {
   /** Measured newest first, so that a lease renewal does not wait behind a burst. */
   #toMeasure: Write[] = []
   #isMeasuring = false
+  readonly #pacer: WritePacer<Write>
+  /** The write that has waited in the pacer, while it is validated again. */
+  #paced: Call | undefined
 
   constructor(options: LoopOptions, reads: ApplyReads) {
     assertFlowLimits()
     this.#options = options
     this.#reads = reads
+    this.#pacer = new WritePacer(options.data, options.clock, (write) => this.#resumePaced(write))
   }
 
   /** Charges any call to the memory budget until its response. Rejects it and returns false if it does not fit. */
@@ -98,12 +105,17 @@ export class Admission implements AdmissionObserver {
     if (call.charge !== undefined || call.observer === undefined) return true
     const keys = replica.machine.valueKeys?.(command) ?? NONE
     call.valueReads = keys.length
-    if (keys.length === 0 && !isBulk(command.length)) return true
+    const isPaced = this.#pacer.paces(replica) && call !== this.#paced && classOf(call, 0) !== 'control'
+    if (keys.length === 0 && !isBulk(command.length) && !isPaced) return true
     // The writes in a window may be waiting for this one.
     if (isCleanup(command)) return true
     const shard = this.#shards.get(replica) ?? new ShardQueue()
     this.#shards.set(replica, shard)
     const write: Write = { call, replica, shard, tenant, command, unmeasured: [], storedBytes: 0 }
+    if (isPaced && !this.#pacer.admit(write)) {
+      if (!this.#enqueue(write)) this.#pacer.remove(write)
+      return false
+    }
     for (const key of keys.length <= 1 ? keys : new Set(keys)) {
       const record = this.#options.data.peek(key)
       if (record === undefined) write.unmeasured.push(key)
@@ -115,11 +127,19 @@ export class Admission implements AdmissionObserver {
       charge(call, this.#unmeasuredKeys, write.unmeasured.length)
       return true
     }
+    if (this.#enqueue(write)) this.#advance(write)
+    return false
+  }
+
+  /** Counts a write as waiting. Rejects it and returns false if its shard has too many. */
+  #enqueue(write: Write): boolean {
+    const { call, shard, tenant, command } = write
     if (shard.waitingCost.remaining(tenant, FLOW.waitingBytesMax * FLOW.headroom[classOf(call, command.length)]) > 0) {
       shard.waitingCost.add(tenant, FLOW.writeOverheadBytes + command.length)
       this.#waiting.add(write)
-      this.#advance(write)
-    } else respondWithError(call, deferralOf(write))
+      return true
+    }
+    respondWithError(call, deferralOf(write))
     return false
   }
 
@@ -166,6 +186,7 @@ export class Admission implements AdmissionObserver {
   }
 
   close(): void {
+    this.#pacer.stop()
     for (const write of this.#waiting) respondWithError(this.#remove(write), draining('none'))
   }
 
@@ -212,8 +233,19 @@ export class Admission implements AdmissionObserver {
     const call = this.#remove(write)
     // Even an empty charge lets the write pass `admit` when it is validated again.
     charge(call, write.shard.window, 0)
+    this.#validateAgain(call, write.replica)
+  }
+
+  /** The write has yet to pass the windows. */
+  #resumePaced(write: Write): void {
+    this.#paced = this.#remove(write)
+    this.#validateAgain(this.#paced, write.replica)
+    this.#paced = undefined
+  }
+
+  #validateAgain(call: Call, { group }: Replica): void {
     if (this.#options.clock.nowMs() < call.deadlineMs) this.#options.hooks.resume(call)
-    else respondWithError(call, deadlinePassed(write.replica.group, 'none'))
+    else respondWithError(call, deadlinePassed(group, 'none'))
   }
 
   #measure(): void {
@@ -246,6 +278,7 @@ export class Admission implements AdmissionObserver {
     if (lane?.size === 0) this.#lanes.delete(lane)
     write.shard.waitingCost.add(write.tenant, -(FLOW.writeOverheadBytes + write.command.length))
     this.#waiting.delete(write)
+    this.#pacer.remove(write)
     return write.call
   }
 }

@@ -1,4 +1,5 @@
-import { assert, type Clock, LIMITS, shorten } from '../../base/index.ts'
+import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'
+import { assert, type Clock, FLOW, LIMITS, shorten } from '../../base/index.ts'
 import { commandKeys, type KvResult, type Needs, type StateMachine } from '../../machine/index.ts'
 import { decodeMembershipChange, type Entry } from '../../raft/index.ts'
 import type { DataKey, DataStore } from '../../storage/index.ts'
@@ -71,11 +72,18 @@ export class Applier {
   run(replica: Replica): boolean {
     const { queue } = replica
     if (queue.isEmpty || queue.fetching || replica.installing || this.#data.overFull) return false
-    if (replica.isApplyPaused || !this.#step(replica)) return false
+    if (replica.isApplyPaused || this.#yieldsToFlush(replica) || !this.#step(replica)) return false
     // One state record covers all entries of this turn.
     this.#data.setState(replica.group, replica.deferredStateRecord())
     if (!queue.isEmpty) this.#wake(replica)
     return true
+  }
+
+  /** Keeps a follower from filling the overlay during a slow flush. The end of the flush wakes it. */
+  #yieldsToFlush(replica: Replica): boolean {
+    const data = this.#data
+    const isBehind = data.preImageBacklogMs > FLOW.followerBacklogMs
+    return isBehind && !replica.isLeader && replica.group !== PLACEMENT_SHARD && data.isInView(replica.shard)
   }
 
   /** Applies a batch of entries whose inputs are in memory, or starts a fetch. Returns whether any were applied. */

@@ -3,13 +3,14 @@ import type { Condition, TokenPolicy } from '../../protocol/index.ts'
 import { UNKNOWN_GROUP } from '../../storage/index.ts'
 import type { FailureStreak } from '../snapshots/failure-streak.ts'
 import type { StoreContext } from '../turn/store-context.ts'
+import { ApplyStalls } from './apply-stalls.ts'
 import type { DiskMonitor } from './disk-monitor.ts'
 
 const SAMPLE_MS = 1_000
 /** How long a counter's growth is reported. */
 const RECENT_MS = 15_000
 
-type Observed = Pick<StoreContext, 'options' | 'damaged'> & { readonly disk: DiskMonitor }
+type Observed = Pick<StoreContext, 'options' | 'damaged' | 'replicas'> & { readonly disk: DiskMonitor }
 
 export class Conditions {
   /** The composition root adds the components outside the store. */
@@ -20,6 +21,7 @@ export class Conditions {
   readonly #snapshots: readonly FailureStreak[]
   readonly #delays = new Growth()
   readonly #losses = new Growth()
+  readonly #applyStalls = new ApplyStalls()
   #sampledMs = 0
 
   constructor(store: Observed, snapshots: readonly FailureStreak[]) {
@@ -30,10 +32,11 @@ export class Conditions {
   sweep(nowMs: number): void {
     if (nowMs - this.#sampledMs < SAMPLE_MS) return
     this.#sampledMs = nowMs
-    const { memory, transport } = this.#store.options
+    const { data, memory, transport } = this.#store.options
     const { reconnects, gaps } = transport.stats()
     this.#delays.sample(memory.delays, nowMs)
     this.#losses.sample(reconnects + gaps, nowMs)
+    this.#applyStalls.sample(this.#store.replicas.values(), data.overFull, nowMs)
   }
 
   list(): Condition[] {
@@ -46,6 +49,8 @@ export class Conditions {
         'disk-stalled',
         `a write to the ${disk.stall.disk} has hung for ${Math.round(disk.stall.durationMs / 1000)} s`,
       )
+    const applyStall = this.#applyStalls.describe(options.clock.nowMs())
+    if (applyStall !== undefined) add('apply-stalled', applyStall)
     if (damaged.size > 0) {
       const count = damaged.size - (damaged.has(UNKNOWN_GROUP) ? 1 : 0)
       const replicas = count === 1 ? '1 replica is' : `${count} replicas are`

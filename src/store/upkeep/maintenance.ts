@@ -239,16 +239,22 @@ export class Maintenance {
     const isLogGrowing = this.#logs.wantsFlush
     this.#logs.flushStarted()
     this.#store.disk.measure()
-    await data.flush()
+    const wasFull = data.overFull
+    const flush = data.flush()
+    // A flush that saves pre-images makes room when it starts.
+    if (wasFull && !data.overFull) this.#resumeApplying()
+    await flush
     const durationMs = clock.nowMs() - startedMs
     this.#store.loop.stats.flushSeconds.observe(durationMs / 1000)
     events.emit({ type: 'data_flushed', data: { bytes, durationMs: Math.round(durationMs * 1000) / 1000 } })
     this.#logs.applyRules(clock.nowMs())
     if (isLogGrowing && !this.#stopped) this.#collectLogGarbage()
-    for (const replica of this.#store.replicas.values()) {
-      // Resume replicas that stopped applying because the overlay was full, before or during the flush.
-      if (!replica.queue.isEmpty) this.#store.loop.wake(replica)
-    }
+    this.#resumeApplying()
+  }
+
+  /** Wakes the replicas that stopped applying to wait for a flush. */
+  #resumeApplying(): void {
+    for (const replica of this.#store.replicas.values()) if (!replica.queue.isEmpty) this.#store.loop.wake(replica)
   }
 
   #startEstimate(nowMs: number): void {

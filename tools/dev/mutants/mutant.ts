@@ -119,7 +119,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/router/watch.test.ts',
     'test/router/watch-rules.test.ts',
   ],
-  admission: ['test/store/admission.test.ts'],
+  admission: ['test/store/admission.test.ts', 'test/store/write-pacer.test.ts'],
   memory: [
     'test/base/memory-pool.test.ts',
     'test/store/read-server.test.ts',

@@ -3,6 +3,10 @@ import type { EngineEntry, EngineKey, EngineRange, KvStore } from '../../../kv-s
 
 /** Each value can have a MiB. Only an iterator can limit the bytes of a read. */
 const GET_KEYS = 32
+/** A read from the page cache takes a fraction of this. */
+const SLOW_READ_MS = 0.1
+/** It leaves one of Node's four I/O threads to the Raft log. */
+const THREADS_MAX = 3
 const SCAN_KEYS_MAX = 2_048
 const PAGE_BYTES = 1024 * 1024
 
@@ -17,7 +21,8 @@ export async function* currentValues(
   keys: readonly EngineKey[],
 ): AsyncGenerator<(Uint8Array | undefined)[]> {
   const end = `${keys.at(-1)}\0`
-  const first = await engine.getMany(keys.slice(0, GET_KEYS))
+  const get = adaptiveGet(engine)
+  const first = await get(keys.slice(0, GET_KEYS))
   yield first
   const mayScan = !first.includes(undefined)
   let next = GET_KEYS
@@ -30,7 +35,25 @@ export async function* currentValues(
     yield values
     if (2 * values.length <= page.length) break
   }
-  for (; next < keys.length; next += GET_KEYS) yield await engine.getMany(keys.slice(next, next + GET_KEYS))
+  while (next < keys.length) {
+    const slice = keys.slice(next, next + GET_KEYS)
+    next += GET_KEYS
+    yield await get(slice)
+  }
+}
+
+/** The engine reads the keys of a get one after another. While gets wait for the disk, several share the keys. */
+function adaptiveGet(engine: LiveEngine): LiveEngine['getMany'] {
+  let threads = 1
+  return async (keys) => {
+    const startedMs = performance.now()
+    const share = Math.ceil(keys.length / threads)
+    const gets: Promise<(Uint8Array | undefined)[]>[] = []
+    for (let from = 0; from < keys.length; from += share) gets.push(engine.getMany(keys.slice(from, from + share)))
+    const [first = [], ...others] = await Promise.all(gets)
+    threads = performance.now() - startedMs > SLOW_READ_MS * share ? THREADS_MAX : 1
+    return first.concat(...others)
+  }
 }
 
 /** Returns the widest part of `within` around `key` in which the engine has no entry. */

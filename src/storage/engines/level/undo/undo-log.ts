@@ -14,12 +14,16 @@ import { setImmediate as yieldToLoop } from 'node:timers/promises'
 import { DataStoreError, type ViewHolder, type ViewSpace } from '../../../data-store.ts'
 import type { EngineKey, EngineRange } from '../../../kv-store.ts'
 import type { PreImages } from './pre-images.ts'
+import { SaveCost } from './save-cost.ts'
 import { type SegmentOptions, UndoSegment, type UndoSpace } from './undo-segment.ts'
 
 /** Each segment saves its own copy of a value, so this limit doubles with each beyond the second. */
 const GARBAGE_BYTES_MAX = 4 * 1024 * 1024
 /** Sorting this many keys blocks the event loop for about a millisecond. */
 const SLICE_KEYS = 4_096
+/** A slice is saved in parts that take about this long, so that `cost` soon shows a slow disk. */
+const PART_MS = 100
+const PART_KEYS_MIN = 256
 
 interface OpenSnapshot {
   ranges: readonly EngineRange[]
@@ -30,6 +34,7 @@ export class UndoLog implements UndoSpace {
   freeBytesMin = 0
   rejectsWrites = false
   savedBytes = 0
+  readonly cost = new SaveCost()
   readonly #options: SegmentOptions
   /** Oldest first. */
   readonly #segments = new Set<UndoSegment>()
@@ -56,6 +61,12 @@ export class UndoLog implements UndoSpace {
     for (const { holder, diskBytes } of this.#segments) if (holder !== undefined) heldBytes[holder] += diskBytes
     const freeingBytes = [...this.#deletions.keys()].reduce((sum, { diskBytes }) => sum + diskBytes, 0)
     return { heldBytes, isFreedAtOnce: true, freeingBytes }
+  }
+
+  /** Whether a write to the range may need a pre-image. */
+  covers(range: EngineRange): boolean {
+    for (const segment of this.#segments) if (segment.covers(range)) return true
+    return false
   }
 
   retain(ranges: readonly EngineRange[], holder?: ViewHolder): PreImages {
@@ -93,16 +104,34 @@ export class UndoLog implements UndoSpace {
 
   /** Saves the pre-images of keys that are about to be written. No other write may run until theirs has completed. */
   async save(keys: readonly EngineKey[]): Promise<void> {
+    let partKeys = PART_KEYS_MIN
     for (let from = 0; from < keys.length && this.hasSnapshots; from += SLICE_KEYS) {
       if (from > 0) await yieldToLoop()
       const sorted = keys.slice(from, from + SLICE_KEYS).sort()
-      for (const segment of [...this.#segments]) {
-        await segment.save(sorted).catch((error: unknown) => {
-          if (!(error instanceof DataStoreError)) throw error
-          this.#destroy(segment, error)
-        })
+      for (let next = 0; next < sorted.length; ) {
+        const part = sorted.slice(next, next + partKeys)
+        next += part.length
+        const ms = await this.#savePart(part)
+        partKeys = ms < PART_MS ? Math.min(SLICE_KEYS, 2 * partKeys) : Math.max(PART_KEYS_MIN, partKeys / 2)
       }
     }
+  }
+
+  /** Returns the time that it took. */
+  async #savePart(sorted: readonly EngineKey[]): Promise<number> {
+    const startedMs = performance.now()
+    let coveredKeys = 0
+    for (const segment of [...this.#segments]) {
+      try {
+        coveredKeys = Math.max(coveredKeys, await segment.save(sorted))
+      } catch (error) {
+        if (!(error instanceof DataStoreError)) throw error
+        this.#destroy(segment, error)
+      }
+    }
+    const ms = performance.now() - startedMs
+    this.cost.record(sorted.length, coveredKeys, ms)
+    return ms
   }
 
   async close(): Promise<void> {

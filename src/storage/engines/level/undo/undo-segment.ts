@@ -121,12 +121,19 @@ export class UndoSegment {
     return this.#file && (await this.#track(read(this.#file)))
   }
 
-  /** Saves the pre-images that are missing. The keys must be sorted. One call at a time. */
-  async save(keys: readonly EngineKey[]): Promise<void> {
+  covers(range: EngineRange): boolean {
+    for (const { ranges } of this.#members.values())
+      if (ranges.some(({ start, end }) => range.start < end && start < range.end)) return true
+    return false
+  }
+
+  /** Saves the missing pre-images of the sorted keys, and returns how many keys a snapshot covers. One call at a time. */
+  async save(keys: readonly EngineKey[]): Promise<number> {
     const newest = this.#newestCovering(keys)
     const isCovered = (_: unknown, i: number): boolean => newest[i] !== 0 && keys[i] !== keys[i - 1]
     const covered = keys.filter(isCovered)
     if (covered.length > 0) await this.#track(this.#save(covered, newest.filter(isCovered)))
+    return covered.length
   }
 
   /** For each key, the newest snapshot that covers it, or 0. */

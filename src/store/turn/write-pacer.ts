@@ -1,0 +1,160 @@
+/**
+ * Paces a leader's writes while flushes are slow to save the pre-images that open views need; see
+ * docs/internals/flow-control.md. Such a flush may read the disk once per key. Faster writes would fill the overlay, and
+ * the store would then apply nothing, in any shard, until the flush has ended.
+ *
+ * It is fair queueing by the number of keys:
+ *
+ * 1. A write to a shard that a view covers belongs to a *flow*: the similar writes of one tenant to that shard.
+ * 2. It starts if its flow has little debt, and adds its keys to the debt. Otherwise it waits in the flow.
+ * 3. The flows share the rate at which pre-images are saved equally, to repay their debts. An idle flow is forgotten.
+ *
+ * A light flow therefore never waits, however many writes the others have queued. A window of writes in flight would not
+ * do, because a write completes when it is applied, long before its pre-images are read.
+ */
+import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'
+import { type Clock, FLOW, fnv1a, type Timer } from '../../base/index.ts'
+import { commandKeys } from '../../machine/index.ts'
+import type { DataStore } from '../../storage/index.ts'
+import type { Replica } from '../replica/replica.ts'
+
+/** Debts are repaid at this interval. */
+const STEP_MS = 10
+/** The flows together may run this far ahead of the rate. */
+const BURST_MS = 50
+/** Pacing outlasts the backlog, which disappears at the end of each flush if the writes are large. */
+const LINGER_MS = 1_000
+/** The rate is that of the saving divided by the backlog's share of its target, within these bounds. */
+const SLOWDOWN_MIN = 0.5
+const SLOWDOWN_MAX = 1.5
+/** A nearly full overlay is left to the light flows. The backlog was underestimated, or pacing started late. */
+const NEARLY_FULL = 0.75
+const NEARLY_FULL_SLOWDOWN = 8
+/** The first word of a key, which usually names its namespace or kind of record. */
+const KEY_PREFIX = /^[a-z]{0,16}/i
+/** Prefixes are hashed, because each flow starts a write without waiting, and keys may be random. */
+const PREFIX_FLOWS = 16
+
+export interface PacedWrite {
+  readonly replica: Replica
+  readonly tenant: string | undefined
+  readonly command: Uint8Array
+}
+
+interface Flow<Write> {
+  debtKeys: number
+  /** In arrival order, with the number of their keys. */
+  readonly waiting: Map<Write, number>
+}
+
+type Data = Pick<DataStore, 'preImageBacklogMs' | 'preImageMsPerKey' | 'isInView' | 'overlayFullness'>
+
+export class WritePacer<Write extends PacedWrite> {
+  readonly #data: Data
+  readonly #clock: Clock
+  readonly #start: (write: Write) => void
+  readonly #flows = new Map<string, Flow<Write>>()
+  readonly #flowOf = new Map<Write, Flow<Write>>()
+  /** Caches `isInView` for one step. */
+  readonly #isInView = new Map<Replica, boolean>()
+  #pacedUntilMs = Number.NEGATIVE_INFINITY
+  #steppedMs = 0
+  /** Defined while there are flows. */
+  #timer: Timer | undefined
+
+  /** `start` is called when a write has waited long enough. */
+  constructor(data: Data, clock: Clock, start: (write: Write) => void) {
+    this.#data = data
+    this.#clock = clock
+    this.#start = start
+  }
+
+  /** Whether the writes to this shard must pass `admit`. */
+  paces(replica: Replica): boolean {
+    if (this.#flows.size === 0) return this.#data.preImageBacklogMs > FLOW.pacedBacklogMs && this.#covers(replica)
+    const isInView = this.#isInView.get(replica) ?? this.#covers(replica)
+    this.#isInView.set(replica, isInView)
+    return isInView
+  }
+
+  #covers({ group, shard }: Replica): boolean {
+    return group !== PLACEMENT_SHARD && this.#data.isInView(shard)
+  }
+
+  /** Returns whether the write may start now. Otherwise it waits for `start`, unless it is removed. */
+  admit(write: Write): boolean {
+    const keys = commandKeys(write.command)
+    const name = flowName(write, keys)
+    const flow = this.#flows.get(name) ?? { debtKeys: 0, waiting: new Map() }
+    this.#flows.set(name, flow)
+    const nowMs = this.#clock.nowMs()
+    if (this.#timer === undefined) this.#arm(nowMs)
+    if (flow.waiting.size === 0 && flow.debtKeys * this.#msPerKeyOfFlow(nowMs) <= BURST_MS) {
+      flow.debtKeys += keys.length
+      return true
+    }
+    flow.waiting.set(write, keys.length)
+    this.#flowOf.set(write, flow)
+    return false
+  }
+
+  /** Does nothing if the write is not waiting. */
+  remove(write: Write): void {
+    this.#flowOf.get(write)?.waiting.delete(write)
+    this.#flowOf.delete(write)
+  }
+
+  stop(): void {
+    this.#timer?.cancel()
+  }
+
+  /** The time in which a flow repays one key. It is 0 once pacing has ended. */
+  #msPerKeyOfFlow(nowMs: number): number {
+    const backlogMs = this.#data.preImageBacklogMs
+    if (backlogMs > FLOW.pacedBacklogMs) this.#pacedUntilMs = nowMs + LINGER_MS
+    if (nowMs >= this.#pacedUntilMs) return 0
+    const slowdown =
+      this.#data.overlayFullness > NEARLY_FULL
+        ? NEARLY_FULL_SLOWDOWN
+        : Math.max(SLOWDOWN_MIN, Math.min(SLOWDOWN_MAX, backlogMs / FLOW.targetBacklogMs))
+    return slowdown * this.#data.preImageMsPerKey * this.#flows.size
+  }
+
+  #arm(nowMs: number): void {
+    this.#steppedMs = nowMs
+    this.#timer = this.#clock.after(STEP_MS, () => this.#step())
+  }
+
+  #step(): void {
+    const nowMs = this.#clock.nowMs()
+    const msPerKey = this.#msPerKeyOfFlow(nowMs)
+    const repaidKeys = msPerKey === 0 ? Number.POSITIVE_INFINITY : (nowMs - this.#steppedMs) / msPerKey
+    const started: Write[] = []
+    for (const [name, flow] of this.#flows) {
+      flow.debtKeys = Math.max(0, flow.debtKeys - repaidKeys)
+      if (flow.debtKeys === 0 && flow.waiting.size === 0) this.#flows.delete(name)
+      for (const [write, keys] of flow.waiting) {
+        // A former leader redirects its writes at once.
+        const leads = write.replica.isLeader && !write.replica.isRetired
+        if (leads && flow.debtKeys * msPerKey > BURST_MS) break
+        if (leads) flow.debtKeys += keys
+        this.remove(write)
+        started.push(write)
+      }
+    }
+    if (msPerKey === 0) this.#flows.clear()
+    this.#isInView.clear()
+    this.#timer = undefined
+    if (this.#flows.size > 0) this.#arm(nowMs)
+    for (const write of started) this.#start(write)
+  }
+}
+
+/** Callers without a token cannot be told apart, so batches are divided by their size, and single writes by their key. */
+function flowName({ replica, tenant = '' }: PacedWrite, keys: readonly string[]): string {
+  const kind =
+    keys.length > 1
+      ? `size ${Math.floor(Math.log10(keys.length))}`
+      : `prefix ${fnv1a(KEY_PREFIX.exec(keys[0] ?? '')?.[0] ?? '') % PREFIX_FLOWS}`
+  return `${replica.group} ${kind} ${tenant}`
+}
