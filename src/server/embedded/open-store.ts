@@ -9,6 +9,7 @@ import type { OpenStoreOptions, StoreWithGateway } from './standalone-types.ts'
 /**
  * Opens or creates a store in a dedicated directory. Rejects with STORE_LOCKED if the directory is in use.
  * After a fatal error, such as a disk failure, every call and `close` reject with CLOSED, whose `cause` is that error.
+ * LevelDB can instead crash the process, if a sync of its log fails while the store is compacting a range.
  *
  * @example
  * const db = await openStore('./data', { gateway: { listen: '127.0.0.1:8080' } }) // the options can be omitted
@@ -22,6 +23,7 @@ export function openStore(
 /**
  * Opens or creates a store in a dedicated directory. Rejects with STORE_LOCKED if the directory is in use.
  * After a fatal error, such as a disk failure, every call and `close` reject with CLOSED, whose `cause` is that error.
+ * LevelDB can instead crash the process, if a sync of its log fails while the store is compacting a range.
  *
  * @example
  * const db = await openStore('./data')

@@ -92,6 +92,9 @@ export interface EmbeddedStore extends Client, HostedGateway {
   stats(): StoreStats
   /** Transfers leadership, finishes pending requests, flushes, and releases the data directory. */
   close(): Promise<void>
-  /** Resolves after `close`. Rejects after a fatal error, once the store has released its resources. */
+  /**
+   * Resolves after `close`. Rejects after a fatal error, once the store has released its resources. LevelDB can instead
+   * crash the process, if a sync of its log fails while the store is compacting a range.
+   */
   readonly closed: Promise<void>
 }
