@@ -278,6 +278,20 @@ test("closing a client's snapshot frees its space while a backup is open", async
   assert.deepEqual(await scan(backup, ALL), megabyte(1))
 })
 
+test('a lost snapshot frees its values without waiting for a running read, which then fails', async (t) => {
+  const { kv, undo } = await open(t)
+  await write(kv, records(4, 'old'.padEnd(MiB)))
+  const snapshot = kv.snapshot([ALL])
+  await write(kv, records(4, 'new'))
+  const { versionsOf } = UndoFile.prototype
+  t.mock.method(UndoFile.prototype, 'versionsOf', async function (this: UndoFile, keys: readonly string[]) {
+    kv.undoLog.freeBytesMin = Number.POSITIVE_INFINITY
+    await poll('the values are freed', 30_000, () => savedBytes(undo) === 0)
+    return versionsOf.call(this, keys)
+  })
+  await assert.rejects(snapshot.getMany(['10003']), { code: 'IO_ERROR', message: /nearly full/ })
+})
+
 test('a snapshot releases its space if the disk fills up while nothing is written', async (t) => {
   const { kv, undo } = await open(t)
   await write(kv, records(4, 'old'.padEnd(MiB)))

@@ -135,6 +135,11 @@ export class UndoFile {
     return { entries: keys.map((key, i) => [key, preImages[i] as PreImage]), lastKey }
   }
 
+  /** Frees the space of the values in one step. Reads of them fail their checksum afterwards. */
+  truncate(): Promise<void> {
+    return this.#values.truncate()
+  }
+
   async close(): Promise<void> {
     await this.#values.close().finally(() => this.#index.close())
   }

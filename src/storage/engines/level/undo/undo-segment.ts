@@ -242,16 +242,18 @@ export class UndoSegment {
 
   async #requireSpace(bytes: number): Promise<void> {
     const { directory, compactionBytes, compactedBytes } = this.#options
-    const hasRoom = async (writtenBytes: number): Promise<boolean> => {
-      const freeBytes = ((await diskSpaceOf(directory))?.availableBytes ?? Number.POSITIVE_INFINITY) - bytes
-      const { freeBytesMin, rejectsWrites } = this.#space
-      const isSmallView = this.holder !== undefined && this.diskBytes + bytes <= FULL_DISK_VIEW_SHARE * freeBytes
-      if (rejectsWrites && isSmallView) return true
-      return freeBytes >= Math.max(freeBytesMin, compactionBytes() - writtenBytes + WRITERS_SHARE * freeBytesMin)
-    }
-    // The second measurement lists every table, so it is made only near the limit.
-    if (!(await hasRoom(0)) && !(await hasRoom(await compactedBytes())))
-      throw new DataStoreError('DISK_FULL', 'the disk is nearly full')
+    const measure = async (): Promise<number> =>
+      ((await diskSpaceOf(directory))?.availableBytes ?? Number.POSITIVE_INFINITY) - bytes
+    const freeBytes = await measure()
+    const { freeBytesMin, rejectsWrites } = this.#space
+    const isSmallView = this.holder !== undefined && this.diskBytes + bytes <= FULL_DISK_VIEW_SHARE * freeBytes
+    if (rejectsWrites && isSmallView) return
+    const neededBytes = (): number => compactionBytes() + WRITERS_SHARE * freeBytesMin
+    // The second measurement lists every table, so it is made only where it can change the result.
+    const hasRoom =
+      freeBytes >= freeBytesMin &&
+      (freeBytes >= neededBytes() || (await compactedBytes()) + (await measure()) >= neededBytes())
+    if (!hasRoom) throw new DataStoreError('DISK_FULL', 'the disk is nearly full')
   }
 
   /** A failure is reported as IO_ERROR, because it says nothing about the replica that a snapshot reads. */
@@ -260,6 +262,7 @@ export class UndoSegment {
     try {
       return await operation
     } catch (cause) {
+      if (this.#end !== undefined) throw this.#end
       const reason = errorMessage(cause)
       throw new DataStoreError('IO_ERROR', `its overwritten values could not be retained: ${reason}`, { cause })
     } finally {
@@ -271,6 +274,9 @@ export class UndoSegment {
   async destroy(reason: DataStoreError): Promise<void> {
     this.#end = reason
     this.#members.clear()
+    // A compaction may be about to need the space, and the remaining steps take many turns of a busy event loop.
+    await this.#file?.truncate().catch(() => {})
+    this.diskBytes = 0
     await Promise.allSettled(this.#operations)
     await this.#file?.close().catch(() => {})
     if (this.#hasDirectory) await removeOwnFiles(this.#options.directory, UNDO_FILE_LAYOUT).catch(() => {})
