@@ -2,7 +2,6 @@ import { inParallel, serialised } from '../transfer/bulk/parallel.ts'
 import { keyFromBase64 } from '../transfer/keys.ts'
 import { writeCheckpoint } from './checkpoint.ts'
 import type { CopyRun } from './copy-run.ts'
-import { FILE_BYTES } from './file-series.ts'
 import { type BackupFile, fileName } from './manifest.ts'
 import { rangesOf } from './ranges.ts'
 import { RecordFileWriter } from './record-file.ts'
@@ -34,7 +33,7 @@ export async function copyRanges(run: CopyRun): Promise<BackupFile[]> {
         lane.check()
         writer ??= await RecordFileWriter.create(backup, fileName(files.length + 1, format, index))
         await writer.append(chunk)
-        if (writer.rawBytes >= FILE_BYTES) await finishFile()
+        if (writer.rawBytes >= run.fileBytes) await finishFile()
       }
       await finishFile()
     } finally {

@@ -8,12 +8,16 @@ import { pause } from '../cli/retry.ts'
 import { type Chunk, type FileFormat, readChunks } from '../transfer/bulk/read-chunks.ts'
 import { boundsOf, keyFromBase64 } from '../transfer/keys.ts'
 import type { BackupCheckpoint } from './checkpoint.ts'
+import { FILE_BYTES } from './file-series.ts'
 import type { Lease } from './lease.ts'
 import { keysOf } from './manifest.ts'
 import type { Storage } from './storage/storage.ts'
 import { type Pace, throttleDelayMs } from './throttle.ts'
 
 const ALIVE_EVERY_MS = 1_000
+/** The first files are small, so that a small backup also discards its copied keys soon. */
+const FILE_BYTES_MIN = 8 * 1024 * 1024
+const FILE_SHARE = 1 / 16
 
 export interface BackupInProgress {
   readonly backup: Storage
@@ -59,6 +63,11 @@ export class CopyRun implements BackupInProgress {
     this.progress = new ProgressLine(session.context, 'saved', this.#keys)
     this.#startedMs = session.context.clock.nowMs()
     this.#aliveMs = session.context.clock.wallMs()
+  }
+
+  /** The uncompressed bytes between two checkpoints of a range. They grow with the bytes that this run has copied. */
+  get fileBytes(): number {
+    return Math.min(FILE_BYTES, Math.max(FILE_BYTES_MIN, FILE_SHARE * this.#bytes))
   }
 
   /** Rejects with CliError if another process has taken over. */

@@ -11,7 +11,7 @@ import { Comparison } from './changes.ts'
 import { type BackupCheckpoint, writeCheckpoint } from './checkpoint.ts'
 import { copyRanges } from './copy-ranges.ts'
 import { type BackupInProgress, type CopyOptions, CopyRun } from './copy-run.ts'
-import { FILE_BYTES, FileSeries } from './file-series.ts'
+import { FileSeries } from './file-series.ts'
 import { CHANGES_PREFIX, keysOf, type Manifest } from './manifest.ts'
 
 type Contents = Pick<Manifest, 'keys' | 'files' | 'changes'>
@@ -51,7 +51,7 @@ async function copyChanges(run: CopyRun, done: NonNullable<BackupCheckpoint['inc
       await series.add(comparison.changesUpTo(linesOfRecords(records)))
       keys += chunk.keys
       unsavedBytes += chunk.rawBytes
-      if (unsavedBytes < FILE_BYTES) continue
+      if (unsavedBytes < run.fileBytes) continue
       const files = await series.cut()
       state = { ...state, files, incremental: { ...done, keys, last: chunk.last } }
       await writeCheckpoint(run.lease, state)

@@ -4,7 +4,7 @@ import { type BackupFile, fileName } from './manifest.ts'
 import { RecordFileWriter } from './record-file.ts'
 import type { Storage } from './storage/storage.ts'
 
-/** Uncompressed file size. Bounds the work repeated after an interruption, and the memory that a restore needs. */
+/** The largest file, uncompressed. Bounds the work repeated after an interruption, and the memory that a restore needs. */
 export const FILE_BYTES = 64 * 1024 * 1024
 const BLOCK_CHARS = 128 * 1024
 const BLOCK_LINES_MAX = 1_000
