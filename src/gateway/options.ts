@@ -64,6 +64,8 @@ export interface GatewayOptions {
   readonly fastPath?: boolean
   /** Lets `Gateway.fetch` serve requests although no tokens are configured. */
   readonly allowAnonymous?: boolean
+  /** The value of `cluster.id`. */
+  readonly clusterName?: string
   readonly router: Router
   /** The pool for bodies and responses. Defaults to a private one. */
   readonly memory?: MemoryPool

@@ -10,11 +10,12 @@ import { readTextFile } from './runtime/read-text-file.ts'
 /** Reads the TLS files. Throws an error that names the setting if one is unusable. */
 export function gatewaySettings(
   config: Config,
-): Pick<GatewayOptions, 'listen' | 'tokens' | 'cors' | 'tls' | 'fastPath' | 'allowAnonymous'> {
+): Pick<GatewayOptions, 'listen' | 'tokens' | 'cors' | 'tls' | 'fastPath' | 'allowAnonymous' | 'clusterName'> {
   const { listen, cors, fastPath, allowAnonymous } = config.gateway
   const tls = loadGatewayTls(config)
   return {
     listen: { host: listen.host, port: listen.port },
+    clusterName: config.cluster.id,
     fastPath,
     allowAnonymous,
     tokens: accessTokens(config),

@@ -4,13 +4,12 @@ import { cpSync, readdirSync } from 'node:fs'
 import { test } from 'node:test'
 import { Command } from 'commander'
 import { leaseFolder } from '../../tools/backup/write-backup.ts'
-import { type Context, Session } from '../../tools/cli/index.ts'
+import { type Context, EXIT, Session } from '../../tools/cli/index.ts'
 import { newHolder } from '../../tools/transfer/lease-holder.ts'
 import { clock, type Ran, run } from '../tools/run.ts'
 import { startFlotilla, temporaryFolder } from '../transfer/databases.ts'
 import { startProxy } from '../transfer/intercepting-proxy.ts'
 import { assertExit } from '../transfer/target.ts'
-import { COPY } from './log-fixture.ts'
 import { startMockS3 } from './mock-s3.ts'
 
 const BUCKET = 's3://bucket/prod'
@@ -87,7 +86,11 @@ test('the writers of a backup folder', async (t) => {
   await t.test('an incremental backup becomes a full one if another is completed while it begins', async (t) => {
     const folder = temporaryFolder(t)
     const { backup } = JSON.parse((await run(['-e', source.url, 'backup', folder])).stdout)
-    const proxy = await startProxy(t, source, () => cpSync(backup, `${folder}/29990101T000000Z`, { recursive: true }))
+    const proxy = await startProxy(
+      t,
+      source,
+      (url) => url.includes('snapshot') && cpSync(backup, `${folder}/29990101T000000Z`, { recursive: true }),
+    )
     const { keys, changes } = JSON.parse((await run(['-e', proxy.url, 'backup', folder, '--incremental'])).stdout)
     assert.deepEqual([keys, changes], [1, undefined])
   })
@@ -100,9 +103,38 @@ test('the writers of a backup folder', async (t) => {
     const context = { env: { FLOTILLA_ENDPOINT: source.url }, stdout: {}, clock } as unknown as Context
     const session = new Session(new Command(), context)
     t.after(() => session.close())
-    const options = { ...COPY, folder: await s3.open(), isIncremental: false }
-    await (await leaseFolder(session, options, { holder: newHolder(), clock, interrupted: () => {} })).release()
+    await (await leaseFolder(session, await s3.open(), { holder: newHolder(), clock, interrupted: () => {} })).release()
     assert.equal(s3.objects.size, 0)
+  })
+
+  await t.test('--keep makes room in a full bucket only if the backup that it keeps is intact', async (t) => {
+    const s3 = await startMockS3(t)
+    let isRetrying = false
+    const after = (delayMs: number, work: () => void) => {
+      const timer = clock.after(isRetrying ? 0 : delayMs, work)
+      isRetrying = false
+      return timer
+    }
+    const options = { env: s3.env, after }
+    const backup = (...flags: string[]) => run(['-e', source.url, 'backup', BUCKET, ...flags], options)
+    const dataKeys = () => [...s3.objects.keys()].filter((key) => key.endsWith('.ndjson.gz'))
+    s3.beforePut = ({ url }) => {
+      if (!url?.includes('.ndjson.gz') || dataKeys().length < 2) return undefined
+      isRetrying = true
+      return [403, 'QuotaExceeded']
+    }
+    for (let round = 0; round < 2; round++) assertExit(await backup(), 0)
+    const before = [...s3.objects.keys()]
+    const newest = s3.objects.get(dataKeys().at(-1) ?? '')
+    assert.ok(newest)
+    newest.body.reverse()
+    assertExit(await backup('--keep', '1'), EXIT.unavailable)
+    assert.deepEqual([...s3.objects.keys()], before)
+    newest.body.reverse()
+    assertExit(await backup('--keep', '2'), EXIT.unavailable)
+    assert.deepEqual([...s3.objects.keys()], before)
+    assert.equal(JSON.parse((await backup('--keep', '1')).stdout).removed, 2)
+    assertExit(await run(['backup-verify', BUCKET], options), 0)
   })
 
   await t.test('a consistency finding causes a warning, and a denied request for it does not', async (t) => {

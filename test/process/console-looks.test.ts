@@ -218,7 +218,7 @@ describe('console legibility', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT 
   const old = { location: 's3://<b>bucket</b>', key: 'b', intervalSeconds: 10, ageSeconds: 97_000 }
   const findings = backupFindings(old)
   for (const [name, changes, expected] of [
-    ['no backup', {}, /–\s+no continuous backup reported$/],
+    ['no backup', {}, /–\s+no backup reported$/],
     ['a stale backup', { backups: [old], findings }, /1 d 2 h\s+stale, in\s+s3:\/\/<b>bucket<\/b>$/],
     ['a stale and a recent backup', { backups: [old, recent], findings }, /\d s\s+newest, in\s+\/backups$/],
   ] satisfies [string, Partial<Status>, RegExp][]) {

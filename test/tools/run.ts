@@ -32,9 +32,10 @@ export interface RunOptions {
   /** Receives standard output and standard error while the command runs. */
   readonly onOutput?: (text: string) => void
   readonly exit?: Context['exit']
-  /** Replaces the monotonic time. Timers stay real. */
+  /** Replaces the monotonic time. Timers stay real unless `after` is set. */
   readonly nowMs?: () => number
   readonly wallMs?: () => number
+  readonly after?: Clock['after']
 }
 
 export const clock: Clock = {
@@ -58,7 +59,12 @@ export async function run(words: readonly string[], options: RunOptions = {}): P
     }),
     stdout: stdout.stream,
     stderr: stderr.stream,
-    clock: { ...clock, nowMs: options.nowMs ?? clock.nowMs, wallMs: options.wallMs ?? clock.wallMs },
+    clock: {
+      ...clock,
+      nowMs: options.nowMs ?? clock.nowMs,
+      wallMs: options.wallMs ?? clock.wallMs,
+      after: options.after ?? clock.after,
+    },
     self: { argv: ['flotilla'], command: 'flotilla' },
     onSignal: options.onSignal ?? (() => {}),
     outliveReaders: () => {},

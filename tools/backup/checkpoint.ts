@@ -17,6 +17,7 @@ export interface BackupCheckpoint {
   readonly takenAt: string
   readonly snapshot: SnapshotDocument
   readonly cluster: readonly string[]
+  readonly clusterName?: string | undefined
   readonly sequence: number
   readonly fileFormat: FileFormat
   /** The keys between the ranges of a full backup, in base64. Each range resumes after its last file. */

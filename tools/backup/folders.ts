@@ -3,7 +3,7 @@ import { CliError } from '../cli/index.ts'
 import { sharesId } from '../transfer/identity.ts'
 import { MANIFEST, type Manifest, readManifest } from './manifest.ts'
 import { requestAll } from './storage/read-ahead.ts'
-import { type Storage, StorageError } from './storage/storage.ts'
+import { ignoreFull, type Storage, StorageError } from './storage/storage.ts'
 
 /** The checkpoint file of a backup that has no manifest yet. */
 export const UNFINISHED = 'unfinished.json'
@@ -74,6 +74,11 @@ export async function newestBackup(folder: Storage): Promise<Complete | undefine
   return (await backupsIn(folder)).finished.at(-1)
 }
 
+/** Returns the complete backups of the cluster with these ids, oldest first. */
+export async function backupsOf(folder: Storage, ids: readonly string[]): Promise<Complete[]> {
+  return (await backupsIn(folder)).finished.filter(({ manifest }) => sharesId(manifest.cluster ?? [], ids))
+}
+
 export async function nextSequence(folder: Storage): Promise<number> {
   const { finished } = await backupsIn(folder)
   return finished.reduce((highest, { manifest }) => Math.max(highest, manifest.sequence ?? 0), 0) + 1
@@ -94,9 +99,7 @@ export async function newBackup(folder: Storage, nowMs: number): Promise<Storage
 /** A partly deleted backup never appears complete. It appears unfinished, so the next backup deletes the rest. */
 export async function removeBackup(backup: Storage): Promise<void> {
   // Deleting must also work on a full disk.
-  await backup.write(UNFINISHED, '').catch((error: unknown) => {
-    if (!(error instanceof StorageError) || error.code !== 'DISK_FULL') throw error
-  })
+  await backup.write(UNFINISHED, '').catch(ignoreFull)
   await backup.remove(MANIFEST)
   await backup.removeAll()
 }

@@ -12,7 +12,7 @@ import { CliError, EXIT, printable } from '../cli/index.ts'
 import { pause } from '../cli/retry.ts'
 import { isGone, isSameHolder, type LeaseHolder, mayBeGone, noHolder } from '../transfer/lease-holder.ts'
 import { parseJson } from './metadata-file.ts'
-import { type Storage, StorageError } from './storage/storage.ts'
+import { isStorageFull, type Storage, StorageError } from './storage/storage.ts'
 
 const LEASE_MS = 30_000
 const RENEW_MS = 10_000
@@ -168,7 +168,7 @@ async function storageTimeMs(folder: Storage, localMs: number): Promise<number> 
       await folder.write(probe, '')
     } catch (error) {
       // An abandoned backup that has filled the disk must remain deletable.
-      if (error instanceof StorageError && error.code === 'DISK_FULL') return localMs
+      if (isStorageFull(error)) return localMs
       throw error
     }
     const timeMs = await folder.modifiedMs(probe).finally(() => folder.remove(probe).catch(ignoreOperational))
@@ -181,6 +181,6 @@ function encode(fields: object, holder: LeaseHolder): Buffer {
   return Buffer.from(JSON.stringify({ ...fields, ...holder }))
 }
 
-function ignoreOperational(error: unknown): void {
+export function ignoreOperational(error: unknown): void {
   if (!(error instanceof CliError)) throw error
 }

@@ -41,8 +41,10 @@ export interface Manifest {
   readonly takenAt: string
   /** The cluster's highest revision at the snapshot. */
   readonly revision: number
-  /** The ids of the cluster (see `clusterIds`). Absent or empty if the tool or the cluster is older than 0.3.0. */
+  /** The ids of the cluster (see `identifyCluster`). Absent or empty if the tool or the cluster is older than 0.3.0. */
   readonly cluster?: readonly string[]
+  /** See `folder-owner.ts`. Absent before 0.7.0. */
+  readonly clusterName?: string | undefined
   readonly keys: number
   readonly files: readonly BackupFile[]
   /** The delta of an incremental backup. `files` is then the base, shared with an earlier backup. */

@@ -50,7 +50,8 @@ export async function runSchedule(context: Context, { everyMs, lastMs, interrupt
       waitMs = everyMs
     } catch (error) {
       if (!(error instanceof CliError && isTemporary(error))) throw error
-      await write(stderr, `warning: the backup failed: ${printable(error.code)}: ${error.message}\n`)
+      const hint = error.hint === undefined ? '' : ` (${error.hint})`
+      await write(stderr, `warning: the backup failed: ${printable(error.code)}: ${error.message}${hint}\n`)
       sinceMs = clock.wallMs()
       waitMs = Math.min(everyMs, RETRY_MS)
     }

@@ -1,6 +1,7 @@
 /**
  * Takes one backup. All data must come from a single snapshot, so the backup starts over if the snapshot is lost. A
- * killed backup resumes from its checkpoint if the snapshot still exists.
+ * killed backup resumes from its checkpoint if the snapshot still exists. A failed backup is deleted at once if it
+ * cannot be resumed or has filled its volume, which may be a store's own.
  */
 
 import type { SnapshotDocument } from '../../src/gateway/documents/index.ts'
@@ -15,32 +16,41 @@ import { type BackupCheckpoint, claimCheckpoint, readCheckpoint, writeCheckpoint
 import { warnIfReplicasDiffer } from './consistency-warning.ts'
 import type { BackupInProgress, CopyOptions } from './copy-run.ts'
 import { copySnapshot, keepSnapshot } from './copy-snapshot.ts'
+import type { FolderOwner } from './folder-owner.ts'
 import { backupsIn, type Complete, newBackup, newestBackup, nextSequence, removeBackup, UNFINISHED } from './folders.ts'
-import { type Claimant, Lease, requireFreeLease } from './lease.ts'
+import { VolumeFilled } from './full-volume.ts'
+import { type Claimant, ignoreOperational, Lease, requireFreeLease } from './lease.ts'
 import { MANIFEST, readManifest, writeManifest } from './manifest.ts'
 import { chooseCuts } from './ranges.ts'
 import { Restarts } from './restarts.ts'
-import { type Storage, StorageError } from './storage/storage.ts'
+import { ignoreFull, isStorageFull, type Storage, StorageError } from './storage/storage.ts'
 
 const FOLDER_LEASE = 'backup-lease.json'
 
 export interface BackupOptions extends CopyOptions {
   readonly folder: Storage
+  /** The caller verifies it before anything is deleted. */
+  readonly owner: FolderOwner
   /** Takes an incremental backup if the directory has a suitable base. */
   readonly isIncremental: boolean
   /** Never resumes, so that the snapshot is later than the call. */
   readonly isFresh?: boolean
 }
 
-/** Acquires the right to write and delete the backups of a folder. */
-export async function leaseFolder(session: Session, options: BackupOptions, claimant: Claimant): Promise<Lease> {
+/** Acquires the right to write and delete the backups of `folder`. The lease file is `name` in `parent`. */
+export async function leaseFolder(
+  session: Session,
+  folder: Storage,
+  claimant: Claimant,
+  { parent, name } = { parent: folder, name: FOLDER_LEASE },
+): Promise<Lease> {
   try {
-    return await Lease.acquire(options.folder, FOLDER_LEASE, claimant)
+    return await Lease.acquire(parent, name, claimant)
   } catch (error) {
-    if (!(error instanceof StorageError) || error.code !== 'DISK_FULL') throw error
-    // An abandoned backup may have filled the disk.
-    await findResumable(session, options, claimant)
-    return await Lease.acquire(options.folder, FOLDER_LEASE, claimant)
+    ignoreFull(error)
+    // An abandoned backup may have filled the volume, and there is no room to resume it.
+    await findResumable(session, folder, claimant, async () => false)
+    return await Lease.acquire(parent, name, claimant)
   }
 }
 
@@ -59,22 +69,42 @@ export async function writeBackup(session: Session, options: BackupOptions, scop
       // The other stores need not retain their parts during the pause before a restart.
       if (isSnapshotLost(error)) await closeSnapshot(session, place.state.snapshot)
       const mayRestart = error instanceof UnusableBase || (isSnapshotUnreadable(error) && (await restarts.mayRestart()))
-      if (!mayRestart) throw withResumeCommand(error, options)
+      if (!mayRestart) throw await giveUp(session, place, options, error)
       // A process that took over closes the snapshot when it is done. Its backup must not be deleted for that.
       await place.lease.renew()
       // If the whole cluster is down, no new snapshot can be taken either, and the backup stays resumable.
       const isInDoubt = error instanceof CliError && !isSnapshotLost(error)
-      if (isInDoubt && !(await canTakeSnapshot(session))) throw withResumeCommand(error, options)
+      if (isInDoubt && !(await canTakeSnapshot(session))) throw await giveUp(session, place, options, error)
       if (error instanceof UnusableBase) {
         await warn(`${error.message}; this backup will be a full one`)
         isIncremental = false
       } else await warn('the snapshot was lost; restarting the backup')
-      await place.lease.verify()
-      await abandon(session, place.backup, place.state.snapshot)
+      await discard(session, place)
     } finally {
       await place.lease.vacate()
     }
   }
+}
+
+/** Deletes the failed backup unless it is worth resuming, and returns the error to report. */
+async function giveUp(
+  session: Session,
+  place: BackupInProgress,
+  options: BackupOptions,
+  error: unknown,
+): Promise<unknown> {
+  if (!(error instanceof CliError) || error.code === 'OPERATOR_CONFLICT') return error
+  const isFull = isStorageFull(error) || (await options.folder.isNearlyFull())
+  if (!isFull && !isSnapshotLost(error) && options.isFresh !== true) return withResumeCommand(error, options)
+  // The next backup deletes whatever remains.
+  await discard(session, place).catch(ignoreOperational)
+  return isFull && error.exitCode !== EXIT.interrupted ? new VolumeFilled(error) : error
+}
+
+async function discard(session: Session, { backup, lease, state }: BackupInProgress): Promise<void> {
+  await lease.renew().catch(ignoreFull)
+  await lease.verify()
+  await abandon(session, backup, state.snapshot)
 }
 
 /** A store that stays down never reports that it has lost its part of a snapshot. Reads time out instead. */
@@ -94,26 +124,35 @@ async function canTakeSnapshot(session: Session): Promise<boolean> {
 }
 
 async function takeOver(session: Session, options: BackupOptions, scope: Lease): Promise<BackupInProgress | undefined> {
-  const found = await findResumable(session, options, scope.claimant)
+  const found = await findResumable(session, options.folder, scope.claimant, (state) =>
+    canResume(session, state, options),
+  )
   if (found === undefined) return undefined
   await scope.verify()
-  return { ...found, lease: await claimCheckpoint(found.backup, scope.claimant, found.state) }
+  try {
+    return { ...found, lease: await claimCheckpoint(found.backup, scope.claimant, found.state) }
+  } catch (error) {
+    ignoreFull(error)
+    await abandon(session, found.backup, found.state.snapshot)
+    return undefined
+  }
 }
 
 /** Returns an unfinished backup that can be resumed, and deletes the others. Rejects if one has a live writer. */
 async function findResumable(
   session: Session,
-  options: BackupOptions,
+  folder: Storage,
   claimant: Claimant,
+  isResumable: (state: BackupCheckpoint) => Promise<boolean>,
 ): Promise<Omit<BackupInProgress, 'lease'> | undefined> {
-  const { finished, unfinished } = await backupsIn(options.folder)
+  const { finished, unfinished } = await backupsIn(folder)
   for (const backup of unfinished) await requireFreeLease(backup, UNFINISHED, claimant)
   let found: Omit<BackupInProgress, 'lease'> | undefined
   for (const backup of unfinished) {
     const state = await readCheckpoint(backup)
     const isNewest = state !== undefined && state.sequence > (finished.at(-1)?.manifest.sequence ?? 0)
     const isCandidate = found === undefined && isNewest && (await backup.missing(state.files)).length === 0
-    if (isCandidate && (await canResume(session, state, options))) found = { backup, state }
+    if (isCandidate && (await isResumable(state))) found = { backup, state }
     else {
       // If these checks stalled, another process may have resumed the backup.
       await requireFreeLease(backup, UNFINISHED, claimant)
@@ -146,20 +185,23 @@ async function newSnapshot(session: Session): Promise<SnapshotDocument> {
 
 async function begin(
   session: Session,
-  { folder, format }: BackupOptions,
+  { folder, format, owner }: BackupOptions,
   scope: Lease,
   base: Base | undefined,
 ): Promise<BackupInProgress> {
   const sequence = await nextSequence(folder)
   const snapshot = await newSnapshot(session)
   const nowMs = session.context.clock.wallMs()
+  let backup: Storage | undefined
   try {
+    // Reading the snapshot afterwards proves that it belongs to this cluster.
+    const { ids, name } = await owner.verify(session)
     const state: BackupCheckpoint = {
       takenAt: new Date(nowMs).toISOString(),
       sequence,
       snapshot,
-      // Reading the snapshot afterwards proves that these ids belong to its cluster.
-      cluster: await withRetries(session, (untilMs) => clusterIds(session, untilMs)),
+      cluster: ids,
+      clusterName: name,
       fileFormat: format,
       cuts: base === undefined ? await chooseCuts(session, snapshot) : [],
       files: [],
@@ -167,9 +209,11 @@ async function begin(
       incremental: base && { base: base.files, keys: 0, last: undefined },
     }
     await scope.verify()
-    const backup = await newBackup(folder, nowMs)
+    backup = await newBackup(folder, nowMs)
     return { backup, state, lease: await claimCheckpoint(backup, scope.claimant, state) }
   } catch (error) {
+    // Without a checkpoint, no later backup would recognise the folder. In an object store, it does not exist yet.
+    if (backup?.isLocal && isStorageFull(error)) await backup.removeAll().catch(ignoreOperational)
     await closeSnapshot(session, snapshot)
     throw error
   }
@@ -187,9 +231,17 @@ async function withBase(place: BackupInProgress, base: Base, folder: Storage): P
 
 async function complete(session: Session, place: BackupInProgress, options: CopyOptions): Promise<Complete> {
   const { backup, lease } = place
-  const { takenAt, snapshot, sequence, cluster } = place.state
+  const { takenAt, snapshot, sequence, cluster, clusterName } = place.state
   const contents = await copySnapshot(session, place, options)
-  const manifest = { version: programVersion(), sequence, takenAt, revision: snapshot.revision, cluster, ...contents }
+  const manifest = {
+    version: programVersion(),
+    sequence,
+    takenAt,
+    revision: snapshot.revision,
+    cluster,
+    clusterName,
+    ...contents,
+  }
   await lease.verify()
   await writeManifest(backup, manifest)
   // After a stall, the manifest may have recreated a folder that another process had deleted.
@@ -222,11 +274,12 @@ async function abandon(session: Session, backup: Storage, snapshot: SnapshotDocu
 }
 
 /** Adds the command that resumes the backup. */
-function withResumeCommand(error: unknown, { folder, format, isIncremental, isFresh }: BackupOptions): unknown {
-  if (!(error instanceof CliError) || isSnapshotLost(error)) return error
-  if (isFresh === true || error.code === 'OPERATOR_CONFLICT') return error
-  const flags = `${isIncremental ? ' --incremental' : ''}${format === 'binary' ? ' --format binary' : ''}`
-  const command = `flotilla backup ${shellWord(folder.location)}${flags}`
-  const next = `${command}    resumes if run within a minute`
+function withResumeCommand(error: CliError, options: BackupOptions): CliError {
+  const next = `${backupCommand(options)}    resumes if run within a minute`
   return new CliError(error.exitCode, error.code, error.message, [next], error.hint)
+}
+
+export function backupCommand({ folder, format, isIncremental }: BackupOptions): string {
+  const flags = `${isIncremental ? ' --incremental' : ''}${format === 'binary' ? ' --format binary' : ''}`
+  return `flotilla backup ${shellWord(folder.location)}${flags}`
 }

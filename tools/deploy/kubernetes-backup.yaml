@@ -37,14 +37,15 @@ spec:
             - name: backup
               image: flotilla:0.7.0
               imagePullPolicy: IfNotPresent
-              args: [backup, /backups, --keep, "14"]
+              # With --report, `flotilla status` and the alerts notice a missed night.
+              args: [backup, /backups, --keep, "14", --report, 1d]
               env:
                 - name: NAMESPACE
                   valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
                 # The host name must be in the certificate that kubernetes.yaml prescribes.
                 - { name: FLOTILLA_ENDPOINT, value: "https://flotilla-gateway.$(NAMESPACE).svc:443" }
                 - { name: FLOTILLA_CA, value: /etc/flotilla-tls/ca.crt }
-                # From `flotilla token create backup --role read`.
+                # From `flotilla token create backup --role write`. Without --report, the role read suffices.
                 - name: FLOTILLA_TOKEN
                   valueFrom: { secretKeyRef: { name: flotilla-backup, key: token } }
               securityContext:

@@ -21,15 +21,26 @@ export function isReplaced(before: Identity, now: Identity): boolean {
   return before.revision !== undefined && now.revision !== undefined && now.revision < before.revision
 }
 
-/** Returns the ids of a Flotilla cluster: its stores' incarnations, and its identity. Empty before release 0.3.0. */
-export async function clusterIds(session: Session, untilMs?: number): Promise<readonly string[]> {
+export interface Cluster {
+  /** Its stores' incarnations, and its identity. Empty before release 0.3.0. A copy of the cluster has the same ids. */
+  readonly ids: readonly string[]
+  /** Its `cluster.id`. Undefined before release 0.7.0. */
+  readonly name: string | undefined
+}
+
+export async function identifyCluster(session: Session, untilMs?: number): Promise<Cluster> {
+  type Document = { identity?: string; name?: string; incarnations: string[] }
   try {
-    const { document } = await session.getJson<{ identity?: string; incarnations: string[] }>('/identity', untilMs)
-    return document.incarnations.concat(document.identity ?? [])
+    const { identity, name, incarnations } = (await session.getJson<Document>('/identity', untilMs)).document
+    return { ids: incarnations.concat(identity ?? []), name }
   } catch (error) {
-    if (error instanceof CliError && error.code === 'ROUTE_NOT_FOUND') return []
+    if (error instanceof CliError && error.code === 'ROUTE_NOT_FOUND') return { ids: [], name: undefined }
     throw error
   }
+}
+
+export async function clusterIds(session: Session, untilMs?: number): Promise<readonly string[]> {
+  return (await identifyCluster(session, untilMs)).ids
 }
 
 /** Returns the ids to which a checkpoint is bound. A cluster that reports none is known by its addresses. */

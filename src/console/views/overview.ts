@@ -263,11 +263,11 @@ function dataFigure(shards: readonly Shard[]): VirtualNode {
   )
 }
 
-/** Only continuous backups report to the cluster. The age keeps growing while the status cannot be refreshed. */
+/** Only continuous backups and those with `--report` are known. The age keeps growing while the status cannot be refreshed. */
 function restorePointFigure({ value: status, ageSeconds = 0 }: Loaded<Status>): VirtualNode {
   const name = 'Restore point age'
   const [newest] = [...(status?.backups ?? [])].sort((a, b) => a.ageSeconds - b.ageSeconds)
-  if (newest === undefined) return figure(name, '–', status === undefined ? 'unknown' : 'no continuous backup reported')
+  if (newest === undefined) return figure(name, '–', status === undefined ? 'unknown' : 'no backup reported')
   const age = span(newest.ageSeconds + ageSeconds)
   const location = h('span.location', { title: visible(newest.location) }, visible(newest.location))
   return status?.findings?.some(({ code, subject }) => code === 'backup-stale' && subject === newest.location)

@@ -167,7 +167,7 @@ export const METRICS = {
     'severity',
     'subject',
   ]),
-  flotilla_backup_age_seconds: gauges('process', 'Age of the newest restore point of a continuous backup', 'seconds', [
+  flotilla_backup_age_seconds: gauges('process', 'Age of the newest restore point or reported backup', 'seconds', [
     'location',
   ]),
   flotilla_tolerated_store_losses: gauge('process', 'Stores that can fail while every shard keeps its majority'),

@@ -1,14 +1,15 @@
 /** Follows the change stream into a backup log, and publishes a restore point at each interval. */
-import { createHash } from 'node:crypto'
-import { BACKUP_STATUS_PREFIX, BACKUP_STATUS_TTL_SECONDS, type BackupStatus } from '../../../src/base/index.ts'
+import type { BackupStatus } from '../../../src/base/index.ts'
 import type { Change as StreamChange } from '../../../src/protocol/index.ts'
 import { type PositionConsistency, tokenRevision } from '../../../src/router/index.ts'
 import { CliError, EXIT, type Session, write } from '../../cli/index.ts'
 import { asTransient, pause } from '../../cli/retry.ts'
-import { type Put, sendBatch, throwFirstFailure } from '../../transfer/batches.ts'
+import { sendBatch, throwFirstFailure } from '../../transfer/batches.ts'
 import { ChangeStream, lacksChangeStream } from '../../transfer/change-stream.ts'
 import { ALL_KEYS } from '../../transfer/keys.ts'
+import { statusKey, statusPut } from '../age-report.ts'
 import type { CopyOptions } from '../copy-run.ts'
+import { explainFullLog, isVolumeFull } from '../full-volume.ts'
 import { isTemporary } from '../schedule.ts'
 import type { Storage } from '../storage/storage.ts'
 import { type Change, combine } from './changes.ts'
@@ -16,6 +17,8 @@ import { LogWriter, type Published } from './log-writer.ts'
 
 export interface ContinuousOptions {
   readonly repository: Storage
+  /** The former name of a renamed cluster. */
+  readonly adopted: string | undefined
   readonly copy: CopyOptions
   readonly intervalMs: number
   readonly retainMs: number
@@ -32,7 +35,15 @@ const WARN_EVERY_MS = 60_000
 
 /** Runs until a signal or a permanent failure, and then rejects. */
 export async function runContinuousBackup(session: Session, options: ContinuousOptions): Promise<never> {
-  const log = await LogWriter.open(session, options.repository, options.copy.interrupted)
+  try {
+    return await followChanges(session, options)
+  } catch (error) {
+    throw isVolumeFull(error) ? await explainFullLog(error, options.repository) : error
+  }
+}
+
+async function followChanges(session: Session, options: ContinuousOptions): Promise<never> {
+  const log = await LogWriter.open(session, options.repository, options.copy.interrupted, options.adopted)
   try {
     return await new ContinuousBackup(session, log, options).run()
   } finally {
@@ -168,10 +179,9 @@ class ContinuousBackup {
       lagSeconds: Math.round((this.#nowMs - completeMs) / 1000),
       cluster: this.#log.newest?.cluster ?? [],
     }
-    const key = BACKUP_STATUS_PREFIX + createHash('sha256').update(status.location).digest('hex').slice(0, 16)
+    const key = statusKey(status.location)
     try {
-      const value = Buffer.from(JSON.stringify(status))
-      const put: Put = { kind: 'put', key, value, ttlSeconds: BACKUP_STATUS_TTL_SECONDS, condition: { kind: 'none' } }
+      const put = statusPut(key, status)
       throwFirstFailure(await sendBatch(this.#session, [put], { untilMs: this.#nowMs + STATUS_TIMEOUT_MS }))
     } catch (error) {
       if (!(error instanceof CliError)) throw error

@@ -4,14 +4,15 @@
  */
 import { CliError, EXIT, type Session } from '../../cli/index.ts'
 import { withRetries } from '../../cli/retry.ts'
-import { clusterIds, isReplaced } from '../../transfer/identity.ts'
+import { identifyCluster, isReplaced } from '../../transfer/identity.ts'
 import { newHolder } from '../../transfer/lease-holder.ts'
 import type { CopyOptions } from '../copy-run.ts'
+import { FolderOwner } from '../folder-owner.ts'
 import { backupsIn, type Complete } from '../folders.ts'
-import { Lease } from '../lease.ts'
+import { ignoreOperational, type Lease } from '../lease.ts'
 import { bytesOf } from '../manifest.ts'
 import type { Storage } from '../storage/storage.ts'
-import { writeBackup } from '../write-backup.ts'
+import { leaseFolder, writeBackup } from '../write-backup.ts'
 import type { Change } from './changes.ts'
 import { Log, type LogBase, type Point } from './log.ts'
 import { PendingChanges } from './pending-changes.ts'
@@ -33,7 +34,9 @@ export class LogWriter {
   readonly #session: Session
   readonly #log: Log
   readonly #lease: Lease
+  readonly #owner: FolderOwner
   #cluster: readonly string[] = []
+  #clusterName: string | undefined
   #newest: Point | undefined
   #base: LogBase | undefined
   #pending: PendingChanges
@@ -41,35 +44,53 @@ export class LogWriter {
   #retainMs = Number.POSITIVE_INFINITY
   #prunedMs = Number.NEGATIVE_INFINITY
 
-  private constructor(session: Session, log: Log, lease: Lease, sequence: number) {
+  private constructor(session: Session, log: Log, lease: Lease, owner: FolderOwner, sequence: number) {
+    this.#owner = owner
     this.#lease = lease
     this.#session = session
     this.#log = log
     this.#pending = new PendingChanges(log, sequence)
   }
 
-  /** Rejects with CliError if the log has a live writer or belongs to another cluster. */
-  static async open(session: Session, repository: Storage, interrupted = (): void => {}): Promise<LogWriter> {
+  /** Rejects with CliError if the log has a live writer or belongs to another cluster. For `adopted`, see `FolderOwner`. */
+  static async open(
+    session: Session,
+    repository: Storage,
+    interrupted = (): void => {},
+    adopted?: string,
+  ): Promise<LogWriter> {
+    const owner = new FolderOwner(repository, adopted)
+    const { name } = await owner.verify(session)
     const log = new Log(repository)
-    const lease = await Lease.acquire(log.folder, LEASE, {
-      holder: newHolder(),
-      clock: session.context.clock,
-      interrupted,
-    })
+    const claimant = { holder: newHolder(), clock: session.context.clock, interrupted }
+    const lease = await leaseFolder(session, log.bases, claimant, { parent: log.folder, name: LEASE })
     try {
-      return await LogWriter.#resume(session, log, lease)
+      return await LogWriter.#resume(session, log, lease, owner, name)
     } catch (error) {
       await lease.release()
       throw error
     }
   }
 
-  static async #resume(session: Session, log: Log, lease: Lease): Promise<LogWriter> {
+  static async #resume(
+    session: Session,
+    log: Log,
+    lease: Lease,
+    owner: FolderOwner,
+    name: string | undefined,
+  ): Promise<LogWriter> {
     const last = (await log.list()).all.at(-1)
     const newest = last && (await log.read(last.name))
     const { finished } = await backupsIn(log.bases)
-    const writer = new LogWriter(session, log, lease, Math.max(last?.sequence ?? 0, await log.oldestRetained()) + 1)
+    const writer = new LogWriter(
+      session,
+      log,
+      lease,
+      owner,
+      Math.max(last?.sequence ?? 0, await log.oldestRetained()) + 1,
+    )
     writer.#cluster = (newest ?? finished.at(-1)?.manifest)?.cluster ?? []
+    writer.#clusterName = name
     await writer.#checkCluster()
     // Without its last point or its base, the log continues after a gap.
     if (finished.some(({ backup }) => backup.name === newest?.base.name)) {
@@ -129,7 +150,7 @@ export class LogWriter {
     const folder = this.#log.bases
     const made = await writeBackup(
       this.#session,
-      { ...options, folder, isIncremental: false, isFresh: true },
+      { ...options, folder, owner: this.#owner, isIncremental: false, isFresh: true },
       this.#lease,
     )
     options.interrupted()
@@ -156,6 +177,7 @@ export class LogWriter {
     const { sequence, count, rawBytes } = this.#pending
     const segments = await this.#pending.upload()
     await Promise.all([this.#lease.renew(), this.#checkCluster()])
+    this.#pending.mayBePublished = true
     this.#newest = await this.#log.writePoint({
       sequence,
       timeMs: Math.ceil(timeMs),
@@ -166,6 +188,7 @@ export class LogWriter {
       logBytes: (this.#newest?.logBytes ?? 0) + rawBytes,
       revision,
       cluster: this.#cluster,
+      clusterName: this.#clusterName,
       position,
     })
     this.#pending = new PendingChanges(this.#log, sequence + 1)
@@ -197,6 +220,7 @@ export class LogWriter {
   async close(): Promise<void> {
     this.#running?.stop.abort()
     await this.#running?.ended
+    await this.#pending.discard().catch(ignoreOperational)
     await this.#lease.release()
   }
 
@@ -208,8 +232,9 @@ export class LogWriter {
   }
 
   async #checkCluster(): Promise<void> {
-    const ids = await withRetries(this.#session, (untilMs) => clusterIds(this.#session, untilMs))
+    const { ids, name } = await withRetries(this.#session, (untilMs) => identifyCluster(this.#session, untilMs))
     this.#requireSameCluster(ids)
+    this.#clusterName = this.#owner.admit(this.#clusterName, name)
     // Stores are replaced over time, so each point records the current ids.
     if (ids.length > 0) this.#cluster = ids
   }

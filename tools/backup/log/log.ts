@@ -59,6 +59,8 @@ export interface Point extends PointName {
   readonly position: string
   readonly revision: number
   readonly cluster: readonly string[]
+  /** See `folder-owner.ts`. Absent before 0.7.0. */
+  readonly clusterName?: string | undefined
 }
 
 export interface Gap {

@@ -1,5 +1,6 @@
 /** The changes since the last restore point. They are uploaded in segments of bounded size as they arrive. */
 import type { StoredFile } from '../record-file.ts'
+import { requestAll } from '../storage/read-ahead.ts'
 import { type Change, ChangePacker, sizeOfChange } from './changes.ts'
 import type { Log } from './log.ts'
 
@@ -15,6 +16,8 @@ export class PendingChanges {
   #uploadedRawBytes = 0
   rawBytes = 0
   count = 0
+  /** Set before a point is written. Even if that fails, the point may exist. */
+  mayBePublished = false
 
   constructor(log: Log, sequence: number) {
     this.#log = log
@@ -41,5 +44,10 @@ export class PendingChanges {
     this.#blocks = []
     this.#uploadedRawBytes = this.rawBytes
     return this.#segments
+  }
+
+  /** Deletes the segments unless a point may refer to them. The next writer reads these changes from the stream again. */
+  async discard(): Promise<void> {
+    if (!this.mayBePublished) await requestAll(this.#segments.splice(0), ({ name }) => this.#log.segments.remove(name))
   }
 }

@@ -57,7 +57,10 @@ export class FolderStorage implements Storage {
     return this.#writing(name, async (file) => {
       await createFolder(path.dirname(file))
       const temporary = `${file}.new`
-      await writeSynced(temporary, content)
+      await writeSynced(temporary, content).catch(async (error: unknown) => {
+        await rm(temporary, { force: true })
+        throw error
+      })
       await rename(temporary, file)
       await syncFolder(path.dirname(file))
     })
@@ -112,6 +115,13 @@ export class FolderStorage implements Storage {
 
   removeAll(): Promise<void> {
     return this.#writing('.', (folder) => rm(folder, { recursive: true, force: true }))
+  }
+
+  async isNearlyFull(): Promise<boolean> {
+    // Loaded on demand, because most commands do not need the storage layer.
+    const { DISK_LIMITS_DEFAULT, diskSpaceOf, reserveBytes } = await import('../../../src/storage/index.ts')
+    const space = await diskSpaceOf(this.location)
+    return space !== undefined && space.availableBytes < reserveBytes(DISK_LIMITS_DEFAULT, space.capacityBytes)
   }
 
   #reading<Result>(name: string, work: (file: string) => Promise<Result>): Promise<Result | undefined> {

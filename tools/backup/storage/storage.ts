@@ -40,6 +40,8 @@ export interface Storage {
   remove(name: string): Promise<void>
   /** Deletes this folder with its contents and unfinished uploads. */
   removeAll(): Promise<void>
+  /** Whether a store on this volume would reject writes by default. False if the free space is unknown. Never rejects. */
+  isNearlyFull(): Promise<boolean>
 }
 
 export interface StoredFile {
@@ -57,6 +59,15 @@ export interface Upload {
 
 /** A failure of the storage, as opposed to the cluster or the contents of a file. */
 export class StorageError extends CliError {}
+
+export function isStorageFull(error: unknown): error is StorageError {
+  return error instanceof StorageError && error.code === 'DISK_FULL'
+}
+
+/** A rejection handler for a write that deleting does not depend on. */
+export function ignoreFull(error: unknown): void {
+  if (!isStorageFull(error)) throw error
+}
 
 export function isSameContent(one: Buffer | undefined, other: Buffer | undefined): boolean {
   return one === undefined || other === undefined ? one === other : one.equals(other)

@@ -17,6 +17,7 @@ export interface ContinuousFlags {
   readonly continuous?: true
   readonly interval?: string
   readonly retain?: string
+  readonly adopt?: string
 }
 
 /** Validates the flags and returns the command's work. Returns undefined without `--continuous`. */
@@ -33,6 +34,7 @@ export function continuousBackup(
   for (const name of ['every', 'keep', 'incremental'])
     if (name in flags)
       throw new UsageError(`--${name} cannot be used with --continuous, which takes --interval and --retain`)
+  if ('report' in flags) throw new UsageError('--report cannot be used with --continuous, which always reports its age')
   const intervalMs = parseInterval(flags.interval ?? '10s', '--interval')
   const retainMs = parseInterval(flags.retain ?? '7d', '--retain')
   if (intervalMs > Math.min(retainMs, INTERVAL_MS_MAX))
@@ -43,7 +45,14 @@ export function continuousBackup(
     const interrupted = onInterruption(session.context, `the continuous backup to ${location} was stopped`)
     let count = 0
     const published = (point: Published): Promise<void> => report(session, point, count++ === 0)
-    await runContinuousBackup(session, { repository, copy: { ...copy, interrupted }, intervalMs, retainMs, published })
+    await runContinuousBackup(session, {
+      repository,
+      adopted: flags.adopt,
+      copy: { ...copy, interrupted },
+      intervalMs,
+      retainMs,
+      published,
+    })
   }
 }
 

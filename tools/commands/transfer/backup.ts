@@ -1,13 +1,12 @@
 /** `flotilla backup DIR`: writes a point-in-time backup to a new subdirectory. */
 
 import type { Command } from 'commander'
-import { type Complete, newestBackup } from '../../backup/folders.ts'
+import { newestBackup } from '../../backup/folders.ts'
 import { onInterruption } from '../../backup/interruption.ts'
 import { bytesOf, isEmptyBackup, keysOf } from '../../backup/manifest.ts'
-import { prune } from '../../backup/retention.ts'
 import { parseInterval, runSchedule } from '../../backup/schedule.ts'
 import { openStorage } from '../../backup/storage/open-storage.ts'
-import type { Storage } from '../../backup/storage/storage.ts'
+import type { Taken } from '../../backup/take-backup.ts'
 import { type Column, csvLine, parseWhole, type Session, shortBytes, UsageError, write } from '../../cli/index.ts'
 import { lowerPriority } from '../../cli/low-priority.ts'
 import { CONCURRENCY_DEFAULT, parseConcurrency } from '../../transfer/bulk/parallel.ts'
@@ -23,6 +22,7 @@ interface BackupFlags extends ContinuousFlags {
   readonly keep?: string
   readonly every?: string
   readonly incremental?: true
+  readonly report?: string | true
 }
 
 interface Saved {
@@ -48,6 +48,8 @@ const COLUMNS: readonly Column<Saved>[] = [
 const MIB = 1024 * 1024
 const UNITS: Readonly<Record<string, number>> = { MiB: MIB, GiB: 1024 * MIB }
 const KEPT_MAX = 10_000
+/** A backup must become overdue well before its report expires. */
+const REPORT_DAYS_MAX = 7
 
 export function addBackup(parent: Command, registry: Registry): void {
   parent
@@ -60,6 +62,8 @@ export function addBackup(parent: Command, registry: Registry): void {
     .option('--keep <n>', 'after a successful backup, delete all but the newest n')
     .option('--every <interval>', 'keep running and back up at this interval, such as 30m, 6h or 1d')
     .option('--incremental', 'store only the changes since the last full backup')
+    .option('--report [interval]', 'let status warn if the next backup is overdue (default interval: that of --every)')
+    .option('--adopt <name>', 'after renaming the cluster: take over the backups that it made under this name')
     .option('--continuous', 'keep running, store every change, and publish restore points')
     .option('--interval <interval>', 'with --continuous: the time between restore points (default: 10s)')
     .option('--retain <interval>', 'with --continuous: how long restore points are kept (default: 7d)')
@@ -67,8 +71,8 @@ export function addBackup(parent: Command, registry: Registry): void {
       'after',
       `${examples(
         'flotilla backup /var/backups/flotilla',
-        'flotilla backup /var/backups/flotilla --keep 7',
-        'flotilla backup /var/backups/flotilla --every 1h --incremental --keep 48',
+        'flotilla backup /var/backups/flotilla --keep 7 --report 1d',
+        'flotilla backup /var/backups/flotilla --every 1h --incremental --keep 48 --report',
         'flotilla backup s3://bucket/prod --continuous --interval 10s --retain 7d',
         'flotilla restore /var/backups/flotilla -e http://elsewhere:8080',
       )}\n\nThe cluster stays available during a backup. A killed backup resumes if it is restarted within a minute; otherwise it starts over.`,
@@ -83,9 +87,12 @@ function snapshotBackup(location: string, flags: BackupFlags): (session: Session
   const options = copyOptionsOf(flags)
   const keep = flags.keep === undefined ? undefined : parseWhole('--keep', flags.keep, 1, KEPT_MAX)
   const everyMs = flags.every === undefined ? undefined : parseInterval(flags.every)
+  const reportMs = parseReport(flags)
   return async (session) => {
     // Loaded on demand, because they need the storage layer.
-    const { leaseFolder, writeBackup } = await import('../../backup/write-backup.ts')
+    const { takeBackup } = await import('../../backup/take-backup.ts')
+    const { FolderOwner } = await import('../../backup/folder-owner.ts')
+    const { AgeReport } = await import('../../backup/age-report.ts')
     const { newHolder } = await import('../../transfer/lease-holder.ts')
     const folder = await openStorage(location, session.context)
     lowerPriority()
@@ -95,33 +102,24 @@ function snapshotBackup(location: string, flags: BackupFlags): (session: Session
         : `scheduled backups to ${location} were stopped`
     const interrupted = onInterruption(session.context, stopped)
     const claimant = { holder: newHolder(), clock: session.context.clock, interrupted }
-    const backupOptions = { ...options, folder, interrupted }
+    const owner = new FolderOwner(folder, flags.adopt)
+    const ageReport = reportMs === undefined ? undefined : new AgeReport(session, folder, reportMs)
+    const take = (): Promise<Taken> => takeBackup(session, { ...options, folder, owner, claimant, keep, interrupted })
     let count = 0
     const save = async (): Promise<number> => {
-      const lease = await leaseFolder(session, backupOptions, claimant)
-      let made: Complete
-      let removed = 0
-      try {
-        made = await writeBackup(session, backupOptions, lease)
-        if (keep !== undefined) {
-          await lease.verify()
-          removed = await removeOld(session, folder, made, keep)
-        }
-        // A successor may have pruned this backup.
-        await lease.verify()
-      } finally {
-        await lease.release()
-      }
+      const made = await (ageReport?.around(take) ?? take())
       if (isEmptyBackup(made.manifest))
         await write(session.context.stderr, `warning: the cluster has no keys, so ${made.backup.location} is empty\n`)
-      await report(session, made, removed, count++ === 0)
+      await report(session, made, count++ === 0)
       return Date.parse(made.manifest.takenAt)
     }
     if (everyMs === undefined) await save()
     else {
       const newest = await newestBackup(folder)
-      // Detect a wrong address or token now, instead of at the next scheduled backup.
+      // Detect a wrong address, token or folder now, instead of at the next scheduled backup.
       await scanPages(session, { limit: 1, keysOnly: true }).next()
+      await ageReport?.register('starting')
+      await owner.verify(session)
       await runSchedule(session.context, {
         everyMs,
         lastMs: newest && Date.parse(newest.manifest.takenAt),
@@ -132,7 +130,7 @@ function snapshotBackup(location: string, flags: BackupFlags): (session: Session
   }
 }
 
-function report(session: Session, { backup, manifest }: Complete, removed: number, isFirst: boolean): Promise<void> {
+function report(session: Session, { backup, manifest, removed }: Taken, isFirst: boolean): Promise<void> {
   const { takenAt, keys, files, changes } = manifest
   const bytes = bytesOf(changes ?? files)
   const saved: Saved = {
@@ -166,6 +164,17 @@ function copyOptionsOf({ rate, format, concurrency, incremental }: BackupFlags) 
   }
 }
 
+/** Returns the expected time between backups, or undefined without `--report`. */
+function parseReport({ report, every }: BackupFlags): number | undefined {
+  if (report === undefined) return undefined
+  const text = report === true ? every : report
+  if (text === undefined)
+    throw new UsageError('without --every, --report must name the time between backups, such as 1d')
+  const intervalMs = parseInterval(text, '--report')
+  if (intervalMs <= REPORT_DAYS_MAX * 86_400_000) return intervalMs
+  throw new UsageError(`--report supports intervals up to ${REPORT_DAYS_MAX}d, but the interval is ${text}`)
+}
+
 function parseFormat(text: string): FileFormat {
   if (text === 'ndjson' || text === 'binary') return text
   throw new UsageError(`--format must be ndjson or binary, but is ${JSON.stringify(text)}`)
@@ -175,14 +184,4 @@ function parseRate(text: string): number {
   const [, number = '', unit = ''] = /^([1-9][0-9]{0,5})(MiB|GiB)$/.exec(text) ?? []
   if (number !== '') return Number(number) * (UNITS[unit] ?? MIB)
   throw new UsageError(`--rate must be a size in MiB or GiB, such as 32MiB, but is ${JSON.stringify(text)}`)
-}
-
-/** Returns the number of deleted backups. */
-async function removeOld({ context }: Session, folder: Storage, made: Complete, keep: number): Promise<number> {
-  const { removed, foreign } = await prune(folder, made, keep)
-  if (foreign.length > 0) {
-    const kept = `${foreign.length} backups of another or unidentified cluster, such as ${foreign[0]}`
-    await write(context.stderr, `warning: --keep does not delete ${kept}\n`)
-  }
-  return removed
 }

@@ -233,7 +233,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The continuous backup to {{ $labels.subject }} publishes no restore points.
+          summary: The backup to {{ $labels.subject }} is overdue.
           action: Check the backup process and its storage.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillabackupstale"
       - alert: FlotillaFeedFailing

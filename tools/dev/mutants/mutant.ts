@@ -148,7 +148,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/store/pinned-views.test.ts',
     'test/store/view-space.test.ts',
   ],
-  'backup-writers': ['test/backup/lease.test.ts', 'test/backup/writers.slow.test.ts'],
+  'backup-writers': ['test/backup/lease.test.ts', 'test/backup/writers.slow.test.ts', 'test/backup/owner.slow.test.ts'],
   resume: ['test/tools/import.test.ts', 'test/transfer/resume-target.slow.test.ts'],
   backup: [
     'test/backup/lease.test.ts',

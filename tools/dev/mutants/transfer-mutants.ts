@@ -133,9 +133,9 @@ export const TRANSFER_MUTANTS: readonly Mutant[] = [
   {
     id: 'report a backup after losing the lease',
     area: 'backup-writers',
-    file: 'tools/commands/transfer/backup.ts',
-    before: 'this backup.\n        await lease.verify()',
-    after: 'this backup.',
+    file: 'tools/backup/take-backup.ts',
+    before: 'await lease.verify()\n    if (keep === undefined)',
+    after: 'if (keep === undefined)',
     breaks: 'only the holder of the lease reports success',
   },
   {

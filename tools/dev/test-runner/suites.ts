@@ -30,6 +30,7 @@ export const LISTED = {
     'tools/import.test.',
     // Slow tests that kill a mutant.
     'backup/log.slow.',
+    'backup/owner.slow.',
     'backup/restore.slow.',
     'backup/restore-jobs.slow.',
     'backup/writers.slow.',

@@ -329,6 +329,7 @@ export const backup = z
     key: z.string().describe('The key in which the backup reports its status.'),
     intervalSeconds: z.int(),
     ageSeconds: z.int().describe('The newest restore point has every write that is older than this.'),
+    staleAfterSeconds: z.int().optional().describe('Present for a scheduled backup: the age at which it is overdue.'),
   })
   .meta({ id: 'Backup' })
 
@@ -410,7 +411,7 @@ export const status = z
       .optional()
       .describe('True if this process is cut off, so that its view says nothing about the cluster.'),
     network: z.array(storeNetwork).optional().describe('Of each store that responds and runs 0.3.0 or later.'),
-    backups: z.array(backup).optional().describe('Present if a continuous backup has run in the last 30 days.'),
+    backups: z.array(backup).optional().describe('Present if a backup has reported its age in the last 30 days.'),
     feeds: z.array(feed).optional().describe('Present if feeds are configured.'),
   })
   .meta({ id: 'Status' })

@@ -99,7 +99,7 @@ function identityRoutes(options: GatewayOptions): RouteDefinition[] {
     },
     operating({
       path: '/identity',
-      handler: showIdentity,
+      handler: showIdentity(options),
       role: 'read',
       auditLevel: 'debug',
       operationId: 'showIdentity',
@@ -193,11 +193,13 @@ export function showVersion(options: GatewayOptions): Handler {
 /**
  * Each data directory has a random incarnation, so a cluster that is bootstrapped again shares none with the old one.
  */
-export async function showIdentity(exchange: Exchange): Promise<void> {
-  const { stores } = await viewMap(exchange)
-  const incarnations = stores.map(({ incarnation }) => incarnation).filter((incarnation) => incarnation !== '')
-  if (incarnations.length === 0) throw rejection('NOT_READY', 'no store has registered with the cluster yet')
-  exchange.sendJson(200, { identity: exchange.services.clusterIdentity() || undefined, incarnations })
+export function showIdentity({ clusterName: name }: GatewayOptions): Handler {
+  return async (exchange) => {
+    const { stores } = await viewMap(exchange)
+    const incarnations = stores.map(({ incarnation }) => incarnation).filter((incarnation) => incarnation !== '')
+    if (incarnations.length === 0) throw rejection('NOT_READY', 'no store has registered with the cluster yet')
+    exchange.sendJson(200, { identity: exchange.services.clusterIdentity() || undefined, name, incarnations })
+  }
 }
 
 export function showMetrics(options: GatewayOptions): Handler {

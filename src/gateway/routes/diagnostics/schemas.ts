@@ -7,6 +7,10 @@ export const identity = z
       .string()
       .optional()
       .describe('Unique to one bootstrap. Absent until a store of release 0.6.0 or later has led the placement group.'),
+    name: z
+      .string()
+      .optional()
+      .describe('The value of `cluster.id`. Only this distinguishes a renamed copy of a cluster.'),
     incarnations: z.array(z.string()).describe("The random id of each store's data directory."),
   })
   .meta({ id: 'Identity' })

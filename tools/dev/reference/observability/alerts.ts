@@ -225,7 +225,7 @@ export const ALERTS = [
     expr: `max by (subject) (${series('flotilla_health_finding', 'code="backup-stale"')}) > 0`,
     for: '1m',
     severity: 'warning',
-    summary: 'The continuous backup to {{ $labels.subject }} publishes no restore points.',
+    summary: 'The backup to {{ $labels.subject }} is overdue.',
     action: 'Check the backup process and its storage.',
   },
   {

@@ -1,0 +1,102 @@
+/** Backups to a volume that fills up. */
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
+import { mkdtempSync, readdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { type TestContext, test } from 'node:test'
+import { EXIT } from '../../tools/cli/index.ts'
+import { run } from '../tools/run.ts'
+import { startFlotilla, temporaryFolder } from '../transfer/databases.ts'
+import { startProxy } from '../transfer/intercepting-proxy.ts'
+import { assertExit } from '../transfer/target.ts'
+
+const BACKUP_BYTES = 300_000
+const LOST = { problem: { status: 410, code: 'SNAPSHOT_LOST' } }
+
+/** Returns a volume with room for three backups, or skips the test. */
+function smallVolume(t: TestContext): string | undefined {
+  const folder = mkdtempSync(`${tmpdir()}/flotilla-volume-`)
+  t.after(() => {
+    spawnSync('umount', [folder])
+    rmSync(folder, { recursive: true })
+  })
+  if (spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'tmpfs', folder]).status === 0) return folder
+  t.skip('this user may not mount a tmpfs, so no disk can be filled')
+  return undefined
+}
+
+function fill(folder: string, leftBytes = 0): void {
+  const { bavail, bsize } = statfsSync(folder)
+  writeFileSync(`${folder}/filler`, Buffer.alloc(bavail * bsize - leftBytes))
+}
+
+test('a backup that runs out of space', async (t) => {
+  const source = await startFlotilla(t)
+  await source.client.put('key', randomBytes(BACKUP_BYTES))
+  const backup = (location: string, flags: readonly string[] = [], options = {}) =>
+    run(['-e', source.url, 'backup', location, '--format', 'binary', ...flags], options)
+
+  await t.test('deletes its files, lists the backups, and suggests a command that makes room', async (t) => {
+    const folder = smallVolume(t)
+    if (folder === undefined) return
+    for (let round = 0; round < 3; round++) assertExit(await backup(folder, ['--keep', '7']), 0)
+    const before = readdirSync(folder)
+    const failed = await backup(folder, ['--keep', '7'])
+    assertExit(failed, EXIT.failed)
+    assert.deepEqual(readdirSync(folder), before)
+    for (const text of ['DISK_FULL', ...before]) assert.ok(failed.stderr.includes(text), failed.stderr)
+    const suggested = /try: flotilla (backup .*?) {4}/.exec(failed.stderr)?.[1] ?? ''
+    assert.equal(JSON.parse((await run(suggested.split(' '))).stdout).removed, 2)
+    assertExit(await backup(folder), 0)
+    fill(folder)
+    assert.equal(JSON.parse((await backup(folder, ['--keep', '1'])).stdout).removed, 3)
+    assertExit(await run(['backup-verify', folder]), 0)
+  })
+
+  await t.test('leaves no empty folder, and never deletes the only backup', async (t) => {
+    const folder = smallVolume(t)
+    if (folder === undefined) return
+    assertExit(await backup(folder), 0)
+    for (const pages of [0, 1, 2, 3]) {
+      rmSync(`${folder}/filler`, { force: true })
+      fill(folder, pages * statfsSync(folder).bsize)
+      const before: string[] = readdirSync(folder)
+      assertExit(await backup(folder, ['--keep', '1']), EXIT.failed)
+      assert.deepEqual(readdirSync(folder), before)
+    }
+    assertExit(await run(['backup-verify', folder]), 0)
+  })
+
+  await t.test('is deleted after any failure below the reserve of a store, and warns after a success', async (t) => {
+    const folder = smallVolume(t)
+    if (folder === undefined) return
+    fill(folder, BACKUP_BYTES + 50_000)
+    assertExit(
+      await backup(folder, [], { onSignal: (stop: (signal: string) => void) => stop('SIGINT') }),
+      EXIT.interrupted,
+    )
+    assert.deepEqual(readdirSync(folder), ['filler'])
+    const complete = await backup(folder)
+    assertExit(complete, 0)
+    assert.match(complete.stderr, /^warning: /)
+  })
+
+  await t.test('deletes an unfinished base', async (t) => {
+    const folder = smallVolume(t)
+    if (folder === undefined) return
+    fill(folder, BACKUP_BYTES / 2)
+    const failed = await backup(folder, ['--continuous'])
+    assertExit(failed, EXIT.failed)
+    assert.match(failed.stderr, /DISK_FULL.*--retain/s)
+    assert.deepEqual(readdirSync(`${folder}/continuous`, { recursive: true }), ['bases'])
+  })
+
+  await t.test('is deleted like one that has lost its last snapshot', async (t) => {
+    const folder = temporaryFolder(t)
+    const proxy = await startProxy(t, source, (url) => url.includes('/chunk') && LOST)
+    const failed = await run(['-e', proxy.url, 'backup', folder])
+    assert.match(failed.stderr, /^error: SNAPSHOT_LOST/m)
+    assert.deepEqual(readdirSync(folder), [])
+  })
+})

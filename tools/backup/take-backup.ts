@@ -1,0 +1,60 @@
+/** One run of `flotilla backup`: it verifies the folder's owner, takes the lease, writes a backup and prunes the others. */
+import { type Session, write } from '../cli/index.ts'
+import { isSnapshotLost } from '../transfer/snapshot.ts'
+import type { Complete } from './folders.ts'
+import { explainFullFolder, isVolumeFull, makeRoom } from './full-volume.ts'
+import type { Claimant } from './lease.ts'
+import { prune } from './retention.ts'
+import { type BackupOptions, backupCommand, leaseFolder, writeBackup } from './write-backup.ts'
+
+interface RunOptions extends BackupOptions {
+  readonly claimant: Claimant
+  readonly keep: number | undefined
+}
+
+export interface Taken extends Complete {
+  /** The number of older backups that were deleted. */
+  readonly removed: number
+}
+
+export async function takeBackup(session: Session, options: RunOptions): Promise<Taken> {
+  const { folder, owner, keep } = options
+  const { ids } = await owner.verify(session)
+  for (let removed = 0; ; ) {
+    try {
+      const taken = await writeAndPrune(session, options)
+      if (await folder.isNearlyFull()) {
+        const advice = 'a store on the same disk may reject writes. Enlarge it, or lower --keep'
+        await write(session.context.stderr, `warning: the volume of ${folder.location} is nearly full, so ${advice}\n`)
+      }
+      return { ...taken, removed: removed + taken.removed }
+    } catch (error) {
+      if (!isVolumeFull(error)) throw error
+      const mayHelp = keep !== undefined && removed === 0 && (error.code === 'DISK_FULL' || isSnapshotLost(error))
+      removed = mayHelp ? await makeRoom(session, folder, ids, keep) : 0
+      if (removed === 0) throw await explainFullFolder(error, folder, ids, backupCommand(options))
+      const action = `deleted ${removed} backups beyond --keep ${keep}, and restarting the backup`
+      await write(session.context.stderr, `warning: the volume is full; ${action}\n`)
+    }
+  }
+}
+
+async function writeAndPrune(session: Session, options: RunOptions): Promise<Taken> {
+  const { folder, claimant, keep } = options
+  const lease = await leaseFolder(session, folder, claimant)
+  try {
+    const made = await writeBackup(session, options, lease)
+    await lease.verify()
+    if (keep === undefined) return { ...made, removed: 0 }
+    const { removed, foreign } = await prune(folder, made, keep)
+    if (foreign.length > 0) {
+      const kept = `${foreign.length} backups of another or unidentified cluster, such as ${foreign[0]}`
+      await write(session.context.stderr, `warning: --keep does not delete ${kept}\n`)
+    }
+    // A successor may have pruned this backup.
+    await lease.verify()
+    return { ...made, removed }
+  } finally {
+    await lease.release()
+  }
+}
