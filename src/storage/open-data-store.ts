@@ -10,6 +10,7 @@ import { tableBytesFor } from './directory/file-sizes.ts'
 import type { TableCompression } from './directory/table-compression.ts'
 import { ENGINE_DIRECTORIES, EngineFiles } from './engines/engine-files.ts'
 import {
+  drainIfShort,
   hasEngine,
   LevelKvStore,
   type LevelOptions,
@@ -273,6 +274,7 @@ function levelLocation(
         opened = await LevelKvStore.open(database, scrubber.verifier)
         await markChecked(database.directory)
         const { directory } = database
+        await drainIfShort(opened, directory)
         const reopener = new Reopener({ directory, engine: opened, scrubber, ownership: options.ownership })
         opened.recoverWith((suspects) => reopener.recover(suspects))
         if (engine.compression !== undefined) engine.compression.onEnabled = () => reopener.enableCompression()

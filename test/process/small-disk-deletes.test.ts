@@ -6,9 +6,6 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { FlotillaError, openStore } from '../../src/index.ts'
-import { LevelKvStore } from '../../src/storage/engines/level/index.ts'
-import type { Compression } from '../../src/storage/index.ts'
-import { engineRange } from '../../src/storage/layout.ts'
 import { NO_SMALL_DISK, SmallDisk } from '../../tools/dev/chaos/small-disk.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { countBlocks } from '../storage/data-store/compression.ts'
@@ -39,21 +36,6 @@ async function putKeys(db: Store, from: number, to: number, newValue: () => Buff
 async function deleteKeys(db: Store, to: number, isDeleted: (i: number) => boolean): Promise<void> {
   for (let first = 0; first < to; first += BATCH_KEYS)
     await db.batch(batchOf(first).flatMap((key, i) => (isDeleted(i) ? [{ op: 'delete' as const, key }] : [])))
-}
-
-/**
- * Completes the compactions that a load has left behind in a closed store. Their amount depends on timing, and a bulk
- * load needs a larger reserve than the default of this disk.
- */
-async function finishLoad(directory: string, first: number, compression: Compression): Promise<void> {
-  const sizes = { cacheBytes: 0, writeBufferBytes: 2 * MiB, tableBytes: MiB }
-  const engine = await LevelKvStore.open({ ...sizes, directory: path.join(directory, 'level'), compression })
-  try {
-    await engine.compact(engineRange({ start: keyOf(first), end: undefined }))
-    await poll("the engine's own compactions", 120_000, () => !engine.hasBacklog)
-  } finally {
-    await engine.close()
-  }
 }
 
 function isWritable(db: Store): Promise<boolean> {
@@ -104,7 +86,6 @@ for (const [first, later] of [
       await using changed = await openStore(directory, { compression: later })
       await putKeys(changed, 60_000, 80_000, halfRandom)
     }
-    await finishLoad(directory, 60_000, later)
     const blocks = countBlocks(directory)
     assert.ok(blocks.snappy > 1_000 && blocks.none > 1_000, JSON.stringify(blocks))
     // Filled while the store is closed, because it would rewrite its tables as it nears the reserve.

@@ -3,10 +3,13 @@ import os from 'node:os'
 import path from 'node:path'
 import { FORMAT_FIRST, FORMAT_READ } from '../../base/index.ts'
 import { DataStoreError } from '../data-store.ts'
+import { ENGINE_DIRECTORIES } from '../engines/engine-files.ts'
 import { Lanes } from '../engines/lanes.ts'
+import { deleteInformationLogs, makeRoom } from '../engines/level/index.ts'
 import { makeDirectory, replaceFile, replaceFileAsync, syncDirectory } from '../files/index.ts'
 import { LogStoreError } from '../log-store.ts'
 import { DirectoryLock, parseObject } from './directory-lock.ts'
+import { diskSpaceOf } from './disk-space.ts'
 import type { FormatMark } from './format-mark.ts'
 import type { LockFile } from './lock-file.ts'
 import type { CompressionMark } from './table-compression.ts'
@@ -55,11 +58,13 @@ export const FORMAT_COMPRESSED_DIRECTORY = 11
 const IDENTITY_FILE = 'flotilla.json'
 /** The errors of syncing a directory that is unreadable or on a read-only file system. */
 const UNSYNCABLE_CODES = new Set(['EACCES', 'EPERM', 'EROFS', 'EINVAL'])
+/** With the smaller of these free, a start has room for any compaction, and need not read the MANIFEST for that. */
+const AMPLE_SPACE = { bytes: 4 * 1024 ** 3, diskShare: 0.5 }
 
 /**
- * Locks the data directory for `owner`, creating it with `newIncarnation()` if necessary. Throws `LogStoreError` with
- * STORE_LOCKED, STORE_MISMATCH (another store or cluster, or an unreadable identity), UNSUPPORTED_VERSION, IO_ERROR or
- * DISK_FULL.
+ * Locks the data directory for `owner`, creating it with `newIncarnation()` if necessary. On a nearly full disk, it makes
+ * room for the start (see `startup-room.ts`). Throws `LogStoreError` with STORE_LOCKED, STORE_MISMATCH (another store or
+ * cluster, or an unreadable identity), UNSUPPORTED_VERSION, IO_ERROR or DISK_FULL.
  */
 export async function acquireDataDirectory(
   directory: string,
@@ -72,8 +77,9 @@ export async function acquireDataDirectory(
     createDirectory(root)
     // Reject another store's directory before modifying it.
     checkIdentity(root, owner, readIdentity(root))
-    const lock = await DirectoryLock.take(root)
+    const lock = await takeLock(root)
     try {
+      await makeRoomIfShort(root)
       const { identity, created } = ensureIdentity(root, owner, newIncarnation)
       return new HeldDirectory(root, owner, identity, created, lock)
     } catch (error) {
@@ -84,6 +90,27 @@ export async function acquireDataDirectory(
     if (error instanceof LogStoreError) throw error
     throw asDirectoryError(root, error)
   }
+}
+
+async function takeLock(root: string): Promise<DirectoryLock> {
+  try {
+    return await DirectoryLock.take(root)
+  } catch (error) {
+    const failure = error instanceof LogStoreError ? error : asDirectoryError(root, error)
+    if (!(failure instanceof LogStoreError) || failure.code !== 'DISK_FULL') throw error
+    await deleteInformationLogs(path.join(root, ENGINE_DIRECTORIES['classic-level']))
+    return await DirectoryLock.take(root)
+  }
+}
+
+async function makeRoomIfShort(root: string): Promise<void> {
+  const engine = path.join(root, ENGINE_DIRECTORIES['classic-level'])
+  const disk = await diskSpaceOf(engine)
+  if (
+    disk !== undefined &&
+    disk.availableBytes < Math.min(AMPLE_SPACE.bytes, AMPLE_SPACE.diskShare * disk.capacityBytes)
+  )
+    await makeRoom(engine, disk.availableBytes)
 }
 
 class HeldDirectory implements DataDirectory {

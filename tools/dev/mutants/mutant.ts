@@ -24,6 +24,7 @@ export type Area =
   | 'reopening'
   | 'data store'
   | 'space'
+  | 'room to start'
   | 'directory'
   | 'machine'
   | 'transport'
@@ -81,6 +82,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/storage/data-store/level-room.test.ts',
     'test/sim/space.slow.test.ts',
   ],
+  'room to start': ['test/storage/data-store/startup-room.test.ts'],
   directory: [
     'test/server/directory/lock.test.ts',
     'test/server/directory/contents.test.ts',

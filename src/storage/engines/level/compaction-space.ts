@@ -52,10 +52,19 @@ function levelBytes(level: Level, number: number): number {
 
 /** The size of the tables that belong to no level: the output of a running compaction, and inputs awaiting deletion. */
 export async function transientTableBytes(level: Level): Promise<number> {
-  const names = await fs.readdir(level.location)
   const rows = [...level.getProperty('leveldb.sstables').matchAll(/^ (\d+):/gm)]
-  const live = new Set(rows.map(([, number]) => Number(number)))
-  const transient = names.filter((name) => /^\d+\.ldb$/.test(name) && !live.has(Number.parseInt(name, 10)))
-  const files = await Promise.allSettled(transient.map((name) => fs.stat(path.join(level.location, name))))
-  return files.reduce((sum, file) => sum + (file.status === 'fulfilled' ? file.value.size : 0), 0)
+  const transient = await unlistedTables(level.location, new Set(rows.map(([, number]) => Number(number))))
+  return transient.reduce((sum, { bytes }) => sum + bytes, 0)
+}
+
+/** The table files whose numbers are not in `listed`. */
+export async function unlistedTables(
+  directory: string,
+  listed: ReadonlySet<number>,
+): Promise<{ readonly file: string; readonly bytes: number }[]> {
+  const files = (await fs.readdir(directory))
+    .filter((name) => /^\d{6,}\.ldb$/.test(name) && !listed.has(Number.parseInt(name, 10)))
+    .map((name) => path.join(directory, name))
+  const found = await Promise.allSettled(files.map(async (file) => ({ file, bytes: (await fs.stat(file)).size })))
+  return found.flatMap((each) => (each.status === 'fulfilled' ? [each.value] : []))
 }

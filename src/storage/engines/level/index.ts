@@ -3,6 +3,7 @@
 export { KernelLock } from './kernel-lock.ts'
 export { LevelKvStore, type LevelOptions } from './level-kv-store.ts'
 export { Reopener } from './reopener.ts'
+export { deleteInformationLogs, drainIfShort, makeRoom } from './startup-room.ts'
 export { TableExpansion } from './table-expansion.ts'
 export { memtableMergeBytes, tableOverlap } from './table-overlap.ts'
 export { hasEngine, TableScrubber } from './table-scrubber.ts'

@@ -9,11 +9,14 @@
 import { promises as fs } from 'node:fs'
 import path from 'node:path'
 import { DataStoreError } from '../../data-store.ts'
+import { replaceFileAsync } from '../../files/index.ts'
 import type { EngineKey } from '../../kv-store.ts'
 import { engineError } from '../engine-error.ts'
-import { INTERNAL_BYTES } from './block.ts'
-import { readRecords } from './record-file.ts'
+import { encodeVarint, INTERNAL_BYTES } from './block.ts'
+import { encodeRecord, readRecords } from './record-file.ts'
 import { VarintReader } from './varint-reader.ts'
+
+export const LEVELS = 7
 
 export interface LiveTable {
   /** Absent if the table has been compacted. */
@@ -92,6 +95,20 @@ export class Manifest {
     } finally {
       await file.close()
     }
+  }
+
+  /**
+   * Atomically appends an edit that moves live tables to the next level, and drops a torn edit. The engine must be
+   * closed, and `readOn` must have been called.
+   */
+  async moveDown(tables: readonly LiveTable[]): Promise<void> {
+    const fields = tables.flatMap(({ level = 0, number, bytes, firstKey, lastKey }) => [
+      ...[6, level, number, 7, level + 1, number, bytes].map(encodeVarint),
+      ...[firstKey, lastKey].map(internalKey).flatMap((key) => [encodeVarint(key.length), key]),
+    ])
+    const edits = (await fs.readFile(this.#path)).subarray(0, this.#end)
+    const content = Buffer.concat([edits, encodeRecord(Buffer.concat(fields), edits.length)])
+    await replaceFileAsync(path.dirname(this.#path), path.basename(this.#path), content)
   }
 
   /** Returns the numbers of the tables that were added or deleted since the previous call. */
@@ -176,6 +193,11 @@ function sharedBoundaries(output: readonly LiveTable[]): EngineKey[] {
 function userKey(edit: VarintReader): Uint8Array {
   const key = edit.text()
   return key.subarray(0, Math.max(0, key.length - INTERNAL_BYTES))
+}
+
+/** The inverse of `userKey`, whose result is a view of the edit. */
+function internalKey({ buffer, byteOffset, length }: Uint8Array): Uint8Array {
+  return new Uint8Array(buffer, byteOffset, length + INTERNAL_BYTES)
 }
 
 function damaged(description: string, cause?: unknown): DataStoreError {

@@ -6,11 +6,14 @@
 import { promises as fs } from 'node:fs'
 import path from 'node:path'
 import { DataStoreError } from '../../data-store.ts'
+import { diskSpaceOf } from '../../directory/disk-space.ts'
+import { tableBytesFor } from '../../directory/file-sizes.ts'
 import type { CorruptionRecord } from '../../integrity/corruption-record.ts'
 import { DATA_RANGE, hasOwnKeys } from '../../layout.ts'
 import { exciseBlocks } from './block-excision.ts'
 import { type LiveTable, Manifest, nameOf } from './manifest.ts'
 import { RecordCheck } from './record-check.ts'
+import { INFORMATION_LOGS } from './startup-room.ts'
 import { rangeBetween } from './stored-keys.ts'
 import { checkTable, type Defect, type Pace, URGENT_STEP_BYTES } from './table-check.ts'
 import { COMPACTED, describe, limited, whole } from './table-findings.ts'
@@ -20,6 +23,8 @@ import type { TableLinks } from './table-links.ts'
 const FIRST_USER_KEY = Buffer.from(DATA_RANGE.start)
 /** A longer information log is that of a process that ran for some time. */
 const SHORT_LOG_BYTES = 64 * 1024
+/** In table sizes: with less than `free`, up to `checked` are verified. That is a fifth and all of a disk up to 3 GiB. */
+const SHORT_DISK_TABLES = { free: 80, checked: 400 }
 
 export interface StartupCheckOptions {
   readonly directory: string
@@ -41,12 +46,13 @@ export async function checkAtStartup(options: StartupCheckOptions): Promise<Live
   }
   await links.clear()
   const checksAll = corruption.isSuspect || (await keepsAborting(directory))
+  const limitBytes = await checkLimit(options, [...tables.values()])
   const unverified: LiveTable[] = []
   let bytes = 0
   for (const table of [...tables.values()].sort((a, b) => b.number - a.number)) {
     const file = path.join(directory, nameOf(table))
     bytes += table.bytes
-    const isDeferred = !checksAll && bytes > options.startupCheckBytes && (await links.add(table))
+    const isDeferred = !checksAll && bytes > limitBytes && (await links.add(table))
     if (isDeferred) unverified.push(table)
     const defects = limited((await findDefects(options, file, table, isDeferred)) ?? [whole('is missing')])
     if (defects.length === 0) continue
@@ -58,11 +64,26 @@ export async function checkAtStartup(options: StartupCheckOptions): Promise<Live
 }
 
 /**
+ * The link of an unverified table keeps its space in use after its compaction, and compactions can outrun the scrubber. A
+ * nearly full disk has no room for that.
+ */
+async function checkLimit(
+  { directory, startupCheckBytes }: StartupCheckOptions,
+  tables: readonly LiveTable[],
+): Promise<number> {
+  const isAllChecked = tables.reduce((sum, { bytes }) => sum + bytes, 0) <= startupCheckBytes
+  const disk = isAllChecked ? undefined : await diskSpaceOf(directory)
+  const tableBytes = tableBytesFor(disk?.capacityBytes)
+  if (disk === undefined || disk.availableBytes >= SHORT_DISK_TABLES.free * tableBytes) return startupCheckBytes
+  return Math.max(startupCheckBytes, SHORT_DISK_TABLES.checked * tableBytes)
+}
+
+/**
  * LevelDB aborts the process if a compaction meets corrupt keys that are out of order, and repeats that compaction at
  * every start. Its last two information logs are then short, and end within a compaction.
  */
 async function keepsAborting(directory: string): Promise<boolean> {
-  for (const name of ['LOG', 'LOG.old']) {
+  for (const name of INFORMATION_LOGS) {
     const file = path.join(directory, name)
     const stats = await fs.stat(file).catch(() => undefined)
     if (stats === undefined || stats.size > SHORT_LOG_BYTES) return false

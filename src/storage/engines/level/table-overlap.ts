@@ -5,11 +5,10 @@
 import type { EngineKey } from '../../kv-store.ts'
 import type { Overlap } from '../../space/space-policy.ts'
 import { LEVEL_0_TABLES_MAX } from './compaction-space.ts'
-import type { LiveTable } from './manifest.ts'
+import { LEVELS, type LiveTable } from './manifest.ts'
 
 /** Level n holds this to the power of n MiB. A new table ends once it overlaps this many table sizes of the next level. */
 const FANOUT = 10
-const LEVELS = 7
 const MiB = 1024 * 1024
 
 interface Table {
