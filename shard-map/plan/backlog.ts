@@ -73,17 +73,24 @@ function evacuation({ index, settings, round }: Planning, stores: readonly Index
     })
     const share = bytesOf(sample) === 0 ? 1 : bytesOf(needed) / bytesOf(sample)
     const storeBytes = Math.round(store.planned.bytes * share)
-    const { capacityBytes, availableBytes, isLogDisk } = store.statistics
     waiting.push(...sample)
     copied.push(...needed)
     replicas += store.planned.replicas
     bytes += storeBytes
     // Compressed data needs no more space than it takes now.
-    diskBytes +=
-      capacityBytes === 0 || isLogDisk === true ? storeBytes : Math.min(storeBytes, capacityBytes - availableBytes)
+    diskBytes += Math.min(storeBytes, storedBytesOf(store))
   }
   const held = stores.every(isLost) ? undefined : consistencyObstacle(waiting)
   return { replicas, bytes, obstacle: quorumObstacle(waiting) ?? held ?? copyObstacle(index, copied, diskBytes) }
+}
+
+/** Older releases report only the usage of their disk, which includes other files. */
+function storedBytesOf({ statistics }: IndexedStore): number {
+  const { storedBytes, capacityBytes, availableBytes, isLogDisk } = statistics
+  return (
+    storedBytes ??
+    (capacityBytes === 0 || isLogDisk === true ? Number.POSITIVE_INFINITY : capacityBytes - availableBytes)
+  )
 }
 
 /** Covers lost stores, unless they are being decommissioned, and voters that are missing or fail on a live store. */

@@ -21,6 +21,8 @@ export interface StoreStatistics {
   readonly reserveBytes?: number
   /** True if these figures describe a separate disk for the Raft log, which is reported only while it is nearly full. */
   readonly isLogDisk?: boolean | undefined
+  /** The size of its replicas on disk, after compression, if it reports that. */
+  readonly storedBytes?: number | undefined
   /** The number of Raft snapshots that the store reports to be sending or receiving. */
   readonly snapshots: number
   /** The log write latency. Set only if the disk is so much slower than the others that its leaders should move. */

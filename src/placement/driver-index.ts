@@ -138,6 +138,7 @@ export class DriverIndex {
         availableBytes: disk?.availableBytes ?? 0,
         reserveBytes: disk?.reserveBytes ?? 0,
         isLogDisk: disk?.isLogDisk,
+        storedBytes: report?.storedBytes,
         snapshots: report?.snapshots ?? 0,
         slowSyncMs: liveness.slowSyncMs(info.id),
         refusesLeaders: isLeaving(info.id),

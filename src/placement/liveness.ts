@@ -35,6 +35,7 @@ export interface StoreReport {
   /** Undefined if the store cannot measure its disk. */
   readonly disk: DiskStats | undefined
   readonly isLogDisk: boolean | undefined
+  readonly storedBytes: number | undefined
   /** Shards whose replica on this store is corrupt. */
   readonly damaged: readonly ShardId[]
 }
@@ -131,6 +132,7 @@ export class Liveness {
       snapshots,
       disk: diskOf(heartbeat),
       isLogDisk: heartbeat.isLogDisk,
+      storedBytes: heartbeat.storedBytes,
       damaged,
       replicas: heartbeat.replicas,
       bytes: heartbeat.bytes,

@@ -140,6 +140,8 @@ export interface SpaceContext {
   /** The ranges of the running replicas. */
   ranges(): readonly KeyRange[]
   hasDamagedReplicas(): boolean
+  /** Whether the store is being decommissioned or has the weight 0. */
+  isBeingEmptied?(): boolean
 }
 
 /** Limits a read to `bytesMax` plus `sliceKeys` values. */
@@ -315,6 +317,8 @@ export interface DataStore {
   reclaim(context: SpaceContext): void
   /** Compacts the whole engine. Resolves with a reason if garbage may be left. */
   compact(context: SpaceContext): Promise<string | undefined>
+  /** A recent measure of the engine's tables without their known garbage. Undefined before the first, and in memory. */
+  readonly storedBytes: number | undefined
   /** The most disk space that the running compaction takes until it ends, or 0. Omits the engine's own compactions. */
   readonly compactingBytes: number
   /**

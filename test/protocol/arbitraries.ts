@@ -425,6 +425,7 @@ export const coldRequest: fc.Arbitrary<Request> = fc.oneof(
         { nil: undefined },
       ),
       isLogDisk: fc.option(fc.boolean(), { nil: undefined }),
+      storedBytes: fc.option(u48, { nil: undefined }),
       syncMs: fc.option(fc.float({ min: 0, max: 1e6, noNaN: true }), { nil: undefined }),
       time: fc.option(
         fc.record({

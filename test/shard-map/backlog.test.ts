@@ -46,6 +46,13 @@ test('space for each replica but not for all is an obstacle, unless the data is 
   assert.equal(backlog(fourStores(disk(900), disk(300)), LEAVE).obstacle, undefined)
 })
 
+test('other files on the disk of a leaving store do not count if it reports the size of its replicas', () => {
+  const obstacleAt = (storedMiB: number) =>
+    backlog(fourStores({ ...disk(300), storedBytes: storedMiB * MiB }, disk(300)), LEAVE).obstacle
+  assert.equal(obstacleAt(90), undefined)
+  assert.match(obstacleAt(250) ?? '', / 200 of 250 MiB/)
+})
+
 test('a busy target is a limit and not an obstacle', () => {
   const model = fourStores(LEAVING, disk(900))
   for (const operator of planned(model, 'drain')) model.start(operator)

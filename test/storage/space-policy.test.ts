@@ -47,6 +47,28 @@ test('a small store on a large, crowded disk is not rewritten on suspicion', () 
   assert.deepEqual(planSpace({ disk: diskWith(20_000, 1_000_000), engine }).compactions, [])
 })
 
+test('removed replicas wait for the next removal only while the disk has room', () => {
+  const garbage = { bytes: 60 * MiB, garbageBytes: 60 * MiB, tombstones: 100_000 }
+  const extents = [extentOf({ ...garbage, isGap: true }), extentOf({ ...garbage, start: 'c', end: 'd' })]
+  const startsAt = (availableMiB: number, expectsRemovals: boolean): string[] =>
+    planSpace({ disk: diskWith(availableMiB), engine: { bytes: 500 * MiB, extents }, expectsRemovals }).compactions.map(
+      ({ start }) => start,
+    )
+  assert.deepEqual([startsAt(500, true), startsAt(500, false), startsAt(250, true)], [['c'], ['a', 'c'], ['a', 'c']])
+})
+
+test('a range counts as garbage from three times its live records, until it is compacted', async () => {
+  const ledger = new RangeLedger()
+  const garbageMiB = async (diskMiB: number): Promise<number> =>
+    (await measureExtent({ approximateBytes: async () => diskMiB * MiB }, ledger.countsOf(ALL), undefined))
+      .garbageBytes / MiB
+  assert.equal(await garbageMiB(30), 0)
+  ledger.recordShrunk(ALL, 10 * MiB)
+  assert.deepEqual([await garbageMiB(30), await garbageMiB(29)], [20, 0])
+  ledger.beginCompaction(ALL)()
+  assert.equal(await garbageMiB(30), 0)
+})
+
 test('neighbours share a compaction, and the ranges with the most garbage come first', () => {
   const extents = [
     extentOf({ start: 'a', end: 'b', bytes: 20 * MiB, garbageBytes: 11 * MiB }),

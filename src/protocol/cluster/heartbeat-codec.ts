@@ -4,7 +4,7 @@
  *   heartbeat  [store, sequence, full, mapVersion, replicas, bytes, uptimeSeconds, [led, ...],
  *               [id of a shard no longer led, ...], snapshots, capacityBytes, availableBytes,
  *               [corrupt shard id, ...], configVersion, reserveBytes, diskState, formats, time, syncMs or null,
- *               isLogDisk or null, [[startup setting, value], ...] or null]
+ *               isLogDisk or null, [[startup setting, value], ...] or null, storedBytes or null]
  *   formats    [newest supported, marked in the directory, requested or null]
  *   time       [isUsed] or [isUsed, low, high]
  *   led        [shard, term, bytes, keys, readsPerSecond, writesPerSecond, [key, hits, ...],
@@ -78,6 +78,7 @@ export function heartbeatToPlain(heartbeat: StoreHeartbeat): readonly unknown[] 
     heartbeat.syncMs ?? null,
     heartbeat.isLogDisk ?? null,
     heartbeat.startupSettings === undefined ? null : [...heartbeat.startupSettings],
+    heartbeat.storedBytes ?? null,
   ]
 }
 
@@ -144,6 +145,7 @@ export function readHeartbeat(fields: FieldReader): StoreHeartbeat {
     syncMs: fields.optional(() => fields.measure()),
     isLogDisk: fields.optional(() => fields.flag()),
     startupSettings: fields.optional(() => toPolicy(readSettingList(fields))),
+    storedBytes: fields.optional(() => fields.measure()),
   }
 }
 

@@ -108,6 +108,8 @@ export interface StoreHeartbeat {
   readonly diskState?: DiskState
   /** True if the disk figures describe a separate disk for the Raft log. */
   readonly isLogDisk?: boolean | undefined
+  /** The size of the replicas on disk. Undefined if it is unknown, and from older releases. */
+  readonly storedBytes?: number | undefined
   /** The placement settings of the store's configuration. Only in full heartbeats, and omitted by older releases. */
   readonly startupSettings?: Policy | undefined
   /** Omitted by older releases. */

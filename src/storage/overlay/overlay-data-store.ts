@@ -450,6 +450,10 @@ export class OverlayDataStore implements DataStore {
     return compaction
   }
 
+  get storedBytes(): number | undefined {
+    return this.#reclaimer.storedBytes
+  }
+
   get compactingBytes(): number {
     return this.#reclaimer.compactingBytes
   }

@@ -5,7 +5,9 @@
 import type { Interruption, KeyRange, RangeSize } from '../data-store.ts'
 import type { KvStore } from '../kv-store.ts'
 import { engineRange } from '../layout.ts'
+import { RECORD_OVERHEAD_BYTES } from '../space/live-data.ts'
 import type { RangeLedger } from '../space/range-ledger.ts'
+import { replacedBytes } from '../space/space-policy.ts'
 import type { KeyCounts } from './key-counts.ts'
 import { type Count, combinedKeys, type Mark, RecordCounter } from './record-counter.ts'
 import { SAMPLE_COST_BYTES_MAX } from './sample-range.ts'
@@ -54,9 +56,16 @@ export class RangeSizer {
       deletedBytes,
       unflushedBytes: pending.bytes,
     }
-    const { whole, partial } = await this.counter.advance(range, itemsMax, now)
-    if (whole?.mark.version === version) return { bytes: whole.bytes, keys: whole.keys, isSettled: true }
+    const { whole, previous, partial } = await this.counter.advance(range, itemsMax, now)
     const diskBytes = await kv.approximateBytes(engineRange(range))
+    const isSettled = whole?.mark.version === version
+    if (whole !== undefined) {
+      // The engine's own compactions free the garbage of a range that is being written.
+      const writtenSince = isSettled ? 0 : changesSince(previous ?? whole.mark, now).writtenBytes
+      const bytesMax = whole.bytes + RECORD_OVERHEAD_BYTES * whole.keys + writtenSince
+      ledger.recordShrunk(engineRange(range), replacedBytes(diskBytes, bytesMax) > 0 ? bytesMax : undefined)
+      if (isSettled) return { bytes: whole.bytes, keys: whole.keys, isSettled }
+    }
     const counted = {
       bytes: Math.max(whole?.bytes ?? 0, partial.bytes) + pending.bytes,
       keys: Math.max(whole?.keys ?? 0, partial.keys) + pending.keys,

@@ -38,6 +38,8 @@ export interface Mark {
 export interface CountProgress {
   /** The last complete count, if any. */
   readonly whole: (Count & { readonly mark: Mark }) | undefined
+  /** The mark of the complete count before that one, if any. */
+  readonly previous: Mark | undefined
   /** What the current pass has counted so far. */
   readonly partial: Count
 }
@@ -60,6 +62,7 @@ interface Passes {
   readonly end: DataKey | undefined
   current?: Pass | undefined
   whole?: Pass
+  previous?: Mark | undefined
 }
 
 export class RecordCounter {
@@ -101,11 +104,12 @@ export class RecordCounter {
     const pass = passes.current ?? { ...startOf(range), checkpoints: [], mark }
     passes.current = pass
     if (await this.#walk(pass, range.end, itemsMax)) {
+      passes.previous = passes.whole?.mark
       passes.whole = pass
       passes.current = undefined
     }
     addCheckpoint(pass)
-    return { whole: passes.whole, partial: pass }
+    return { whole: passes.whole, previous: passes.previous, partial: pass }
   }
 
   /** Advances the position. Returns whether the end was reached. */

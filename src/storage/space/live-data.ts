@@ -4,7 +4,7 @@ import { readPages } from '../engines/read-pages.ts'
 import type { EngineIterator, EngineRange, IterateOptions } from '../kv-store.ts'
 
 /** The sequence number and lengths that a table stores with each record. */
-const RECORD_OVERHEAD_BYTES = 16
+export const RECORD_OVERHEAD_BYTES = 16
 const SCAN: IterateOptions = { reverse: false, keysOnly: false, pageBytes: 256 * 1024 }
 
 /** Reads records without verifying their checksums. */

@@ -58,6 +58,8 @@ interface Counts {
   isUncounted: boolean
   /** The last estimate of the live bytes. */
   liveBytes: number | undefined
+  /** Defined if the range is far larger on disk than this bound of its live records. It is not saved. */
+  shrunkBytes: number | undefined
   /** Every `stride`-th deleted key, which shows where the tombstones are. */
   samples: EngineKey[]
   stride: number
@@ -173,6 +175,14 @@ export class RangeLedger {
     this.#changed(counts)
   }
 
+  /** See `Counts.shrunkBytes`. Ignored if the range has been split or merged since `countsOf`. */
+  recordShrunk({ start, end }: EngineRange, bytes: number | undefined): void {
+    const counts = this.#countsAt(start)
+    if (counts.start !== start || counts.end !== end || counts.shrunkBytes === bytes) return
+    counts.shrunkBytes = bytes
+    this.#version++
+  }
+
   /** Marks every range with writes as uncounted, because even a small write can replace a large record. */
   distrustWrites(): void {
     for (const counts of this.#ranges) counts.isUncounted ||= counts.writtenBytes + counts.tombstones > 0
@@ -207,6 +217,7 @@ export class RangeLedger {
           counts.deletedBytes = Math.max(0, counts.deletedBytes - before.deletedBytes)
           counts.writtenBytes = Math.max(0, counts.writtenBytes - before.writtenBytes)
           counts.isUncounted = false
+          counts.shrunkBytes = undefined
           if (counts.saved.deletedBytes > 0) this.#unsaved.add(counts)
         }
         this.#changed(counts)
@@ -270,6 +281,7 @@ export class RangeLedger {
         [merged.samples, merged.stride] = [other.samples, other.stride]
       for (const field of ['writtenBytes', 'tombstones', 'deletedBytes'] as const) merged[field] += other[field]
       merged.isUncounted ||= other.isUncounted
+      merged.shrunkBytes = undefined
       merged.liveBytes =
         (merged.liveBytes ?? other.liveBytes) === undefined ? undefined : liveOf(merged) + liveOf(other)
       this.#unsaved.delete(other)
@@ -313,5 +325,5 @@ function liveOf({ liveBytes }: Counts): number {
 
 function emptyCounts({ start, end }: EngineRange): Counts {
   const counts = { writtenBytes: 0, tombstones: 0, deletedBytes: 0, isUncounted: true, liveBytes: undefined }
-  return { start, end, ...counts, samples: [], stride: 1, total: noChanges(), saved: NOT_SAVED }
+  return { start, end, ...counts, shrunkBytes: undefined, samples: [], stride: 1, total: noChanges(), saved: NOT_SAVED }
 }

@@ -9,7 +9,8 @@
  * | `near-reserve` | little more than the reserve | a fifth of it may be garbage, or its garbage is uncounted        |
  * | `full`         | less than the reserve        | as above, or it has any garbage                                  |
  *
- * At any pressure, dense tombstones are compacted, because scans must skip them.
+ * At any pressure, dense tombstones are compacted, because scans must skip them. Without pressure, a store that is being
+ * emptied leaves its removed replicas for later, because each compaction would also rewrite those that leave next.
  */
 import { assert, type DiskStats, isBelowReserve } from '../../base/index.ts'
 import type { EngineRange } from '../kv-store.ts'
@@ -31,6 +32,8 @@ const RULES = {
 const TOLERATED = { bytes: 64 * MiB, diskShare: 0.01 }
 /** The engines' sizes are accurate to a few blocks. */
 export const GARBAGE_BYTES_MIN = 128 * KiB
+/** A range that is this many times larger on disk than its live records consists of replaced values. */
+const SHRUNK_RATIO = 3
 /** A scan takes about a millisecond to skip this many tombstones. */
 export const TOMBSTONES_MIN = 10_000
 const REWRITTEN_BYTES_PER_TOMBSTONE = 256
@@ -51,13 +54,15 @@ export type Pressure = keyof typeof RULES
 export interface Extent extends EngineRange {
   /** Its size on disk. */
   readonly bytes: number
-  /** The part of `bytes` that deletions have made garbage. */
+  /** The part of `bytes` that is known to be garbage. */
   readonly garbageBytes: number
   /** A further part that may be garbage, because puts have replaced records or the deleted ones compressed less. */
   readonly suspectBytes: number
   readonly tombstones: number
   /** Whether it may have garbage that these counts omit. */
   readonly isUncounted: boolean
+  /** Whether no running replica owns it. */
+  readonly isGap?: boolean
   /** Parts of it whose tombstones are known, in key order. */
   readonly parts?: readonly Extent[]
 }
@@ -77,6 +82,8 @@ export interface SpaceState {
   readonly index?: IndexCounts | undefined
   /** `extents` are disjoint and in key order. */
   readonly engine?: { readonly bytes: number; readonly extents: readonly Extent[] }
+  /** Whether further replicas are about to be removed. */
+  readonly expectsRemovals?: boolean
 }
 
 export interface SpacePlan {
@@ -95,9 +102,11 @@ export interface SpacePlan {
   readonly pauseRatio: number
 }
 
-export function planSpace({ disk, log, index, engine }: SpaceState): SpacePlan {
+export function planSpace({ disk, log, index, engine, expectsRemovals }: SpaceState): SpacePlan {
   const pressure = pressureOf(disk, engine?.bytes ?? 0)
   const isFull = pressure === 'full'
+  const defersGaps = expectsRemovals === true && pressure === 'none'
+  const extents = (engine?.extents ?? []).filter(({ isGap }) => !(isGap && defersGaps))
   const logMarginBytes = Math.min(LOG_MARGIN.bytes, (log?.limitBytes ?? 0) * LOG_MARGIN.limitShare)
   return {
     pressure,
@@ -106,9 +115,14 @@ export function planSpace({ disk, log, index, engine }: SpaceState): SpacePlan {
     dropsRetainedEntries: log !== undefined && (isFull || spareBytes(disk) < logMarginBytes),
     dropsNeededEntries: log !== undefined && isFull,
     prunesIndex: index !== undefined && isPruningDue(index, isFull),
-    compactions: planCompactions(engine?.extents ?? [], pressure, disk),
+    compactions: planCompactions(extents, pressure, disk),
     pauseRatio: RULES[pressure].pauseRatio,
   }
+}
+
+/** The garbage that puts have left in a range, if its size on disk proves that. `liveBytesMax` is uncompressed. */
+export function replacedBytes(diskBytes: number, liveBytesMax = Number.POSITIVE_INFINITY): number {
+  return diskBytes >= Math.max(GARBAGE_BYTES_MIN, SHRUNK_RATIO * liveBytesMax) ? diskBytes - liveBytesMax : 0
 }
 
 /** The free space above the reserve. May be negative. */

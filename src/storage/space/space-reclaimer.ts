@@ -42,6 +42,8 @@ const BACKGROUND_SHARE = 0.75
 const OVERLAP_GROWTH_MAX = 8
 /** A step waits at most this long for the engine's own compactions. */
 const BACKLOG = { pollMs: 50, pollsMax: 200 }
+/** The moves off a store that is being emptied count as blocked if none has ended for this long. */
+const REMOVAL_INTERVAL_MS_MAX = 120_000
 const STOPPING = 'the store is stopping'
 
 export interface SpaceReclaimerOptions {
@@ -94,6 +96,9 @@ export class SpaceReclaimer {
   /** Identifies the inputs of the last round, if that had nothing to do. */
   #idleAt: string | undefined
   #engineBytes = 0
+  #storedBytes: number | undefined
+  /** When a replica was last installed or destroyed. */
+  #changedMs = Number.NEGATIVE_INFINITY
   /** The part of the overlap that applies to every range. */
   #overlapBytes = 0
   #expanded: Expansion = (bytes) => bytes
@@ -117,6 +122,11 @@ export class SpaceReclaimer {
     return this.#compactingBytes
   }
 
+  /** See `DataStore.storedBytes`. */
+  get storedBytes(): number | undefined {
+    return this.#storedBytes
+  }
+
   /** Registers an engine snapshot. Returns the function to call when it has closed. */
   trackSnapshot(): () => void {
     // A snapshot of LevelDB keeps its old values outside the engine.
@@ -131,7 +141,11 @@ export class SpaceReclaimer {
 
   /** Keeps a range from being compacted while it is installed or destroyed. */
   whileChanging(range: KeyRange, change: () => Promise<void>): Promise<void> {
-    return this.#surveyor.without(engineRange(range), change)
+    return this.#surveyor.without(engineRange(range), () =>
+      change().finally(() => {
+        this.#changedMs = this.#options.clock.nowMs()
+      }),
+    )
   }
 
   /** Lets a running compaction finish. With `hasFailed`, it also writes nothing more. */
@@ -163,8 +177,13 @@ export class SpaceReclaimer {
     const { endedMs, workedMs, pauseMsMin } = this.#last
     const isDue = nowMs >= endedMs + Math.max(pauseMsMin, workedMs * plan.pauseRatio)
     if (measureOverlap === undefined || this.#round !== undefined || !isDue) return
-    const inputs = [ledger.version, plan.pressure, context.hasDamagedReplicas()].join()
+    const inputs = [ledger.version, plan.pressure, context.hasDamagedReplicas(), this.#expectsRemovals(context)].join()
     track(this.#exclusively(() => this.#runRound(context, inputs, plan.isUrgent)))
+  }
+
+  #expectsRemovals(context: SpaceContext): boolean {
+    const isMoving = this.#options.clock.nowMs() < this.#changedMs + REMOVAL_INTERVAL_MS_MAX
+    return isMoving && context.isBeingEmptied?.() === true && context.ranges().length > 0
   }
 
   /** See `DataStore.compact`. */
@@ -190,7 +209,11 @@ export class SpaceReclaimer {
     const round = await this.#beginRound(context, isUrgent)
     const { extents } = round
     const surveyMs = extents.length * SURVEY_MS_PER_RANGE
-    const { compactions } = planSpace({ disk: context.disk(), engine: { bytes: this.#engineBytes, extents } })
+    const { compactions } = planSpace({
+      disk: context.disk(),
+      engine: { bytes: this.#engineBytes, extents },
+      expectsRemovals: this.#expectsRemovals(context),
+    })
     this.#idleAt = compactions.length === 0 ? inputs : undefined
     const startedMs = clock.nowMs()
     let hasCompacted = false
@@ -245,6 +268,8 @@ export class SpaceReclaimer {
     )
     const survey = await this.#surveyor.survey(context, isComplete)
     this.#engineBytes = await this.#options.kv.approximateBytes(WHOLE_ENGINE)
+    const garbageBytes = survey.extents.reduce((sum, extent) => sum + extent.garbageBytes, 0)
+    this.#storedBytes = Math.max(0, this.#engineBytes - garbageBytes)
     return { ...survey, context, overlap, waitedMs: 0 }
   }
 

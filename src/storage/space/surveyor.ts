@@ -5,7 +5,7 @@ import type { EngineRange, KvStore } from '../kv-store.ts'
 import { DATA_RANGE, engineRange, METADATA_RANGE, SECTIONS } from '../layout.ts'
 import { liveBytesIn, type RawReader } from './live-data.ts'
 import type { RangeCounts, RangeLedger } from './range-ledger.ts'
-import { type Extent, GARBAGE_BYTES_MIN, TOMBSTONES_MIN } from './space-policy.ts'
+import { type Extent, GARBAGE_BYTES_MIN, replacedBytes, TOMBSTONES_MIN } from './space-policy.ts'
 
 /** A gap with more data of damaged replicas is not read, and so may have a corrupt table. */
 const GAP_BYTES_MAX = 256 * 1024 * 1024
@@ -69,13 +69,13 @@ export class Surveyor {
     const extents: Extent[] = []
     for (const part of parts) {
       const liveBytes = gaps.get(part)
-      const isClean = part.deletedBytes === 0 && !(part.isGap && part.isUncounted)
+      const isClean = part.deletedBytes === 0 && part.shrunkBytes === undefined && !(part.isGap && part.isUncounted)
       if ((part.isGap && isCorrupt) || (isClean && !isComplete)) continue
       if (liveBytes === Number.POSITIVE_INFINITY) {
         hazard = UNREAD
         continue
       }
-      extents.push(await measureExtent(this.#kv, part, liveBytes))
+      extents.push({ ...(await measureExtent(this.#kv, part, liveBytes)), isGap: part.isGap })
     }
     return { extents, hazard }
   }
@@ -108,7 +108,7 @@ function partition(ranges: readonly EngineRange[]): Part[] {
 
 /** `gapLiveBytes` is defined for a gap, where only damaged replicas have live data. */
 export async function measureExtent(kv: Sizes, counts: RangeCounts, gapLiveBytes: number | undefined): Promise<Extent> {
-  const { start, end, deletedBytes, tombstones, isUncounted, stride } = counts
+  const { start, end, deletedBytes, tombstones, isUncounted, shrunkBytes, stride } = counts
   const samples = tombstones < TOMBSTONES_MIN ? [] : [...new Set(counts.samples)].sort()
   const bytes = await kv.approximateBytes({ start, end })
   // The garbage is assumed to compress as well as the live records.
@@ -118,6 +118,7 @@ export async function measureExtent(kv: Sizes, counts: RangeCounts, gapLiveBytes
   const garbageBytes = Math.max(
     Math.min(bytes, Math.floor(diskShare * deletedBytes)),
     unownedBytes < GARBAGE_BYTES_MIN ? 0 : unownedBytes,
+    replacedBytes(bytes, shrunkBytes),
   )
   const parts: Extent[] = []
   for (const [index, partEnd] of samples.slice(1).entries()) {

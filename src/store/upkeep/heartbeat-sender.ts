@@ -229,6 +229,7 @@ export class HeartbeatSender {
       configVersion: store.settings.config.version,
       reserveBytes: disk?.reserveBytes ?? 0,
       isLogDisk: store.disk.isLogDisk,
+      storedBytes: store.options.data.storedBytes,
       diskState: store.disk.state,
       formats: store.formats.report,
       time: store.time.report,

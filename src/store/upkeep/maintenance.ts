@@ -1,5 +1,5 @@
-import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'
-import { alignedDelayMs, isBelowReserve, type Timer } from '../../base/index.ts'
+import { PLACEMENT_SHARD, storeById } from '../../../shard-map/index.ts'
+import { alignedDelayMs, isBelowReserve, type Timer, weightOf } from '../../base/index.ts'
 import { DataStoreError, type RangeSize, type SpaceContext } from '../../storage/index.ts'
 import { corruptionIn } from '../replica/corruption.ts'
 import { SamplingThreshold } from '../replica/load-meter.ts'
@@ -75,6 +75,10 @@ export class Maintenance {
           .filter(({ group, isInitialised }) => group !== PLACEMENT_SHARD && isInitialised)
           .map(({ shard }) => shard),
       hasDamagedReplicas: () => store.damaged.size > 0,
+      isBeingEmptied: () => {
+        const info = storeById(store.map.map, store.id)
+        return info !== undefined && (info.state === 'decommissioning' || weightOf(info.labels) === 0)
+      },
     }
   }
 

@@ -121,6 +121,27 @@ for (const engine of engines.filter(({ name }) => name === 'classic-level' || na
       await reclaimed(store, context, async () => (await used()) < 1.1 * MiB)
     })
 
+    test('the space of values that were replaced with small ones returns', async (t) => {
+      const store = await filled(t)
+      await write(store, 2, 'a', bytes('small'))
+      await reclaimed(store, contextOf([LEFT, RIGHT]), async () => (await store.diskBytes(ALL)) < 1.1 * MiB)
+      assert.deepEqual(await store.getMany(['a1', 'x1']), [Buffer.from('small'), VALUE])
+    })
+
+    test('a store that is being emptied compacts its removed replicas when the last has left', async (t) => {
+      const store = await filled(t)
+      const emptying = (...ranges: (typeof RIGHT)[]) => ({ ...contextOf(ranges), isBeingEmptied: () => true })
+      await store.destroyGroup(2, LEFT)
+      await reclaimed(store, emptying(RIGHT), async () => Math.round((store.storedBytes ?? 0) / MiB) === 1)
+      // Rounds do not overlap, so the next survey shows that this one has ended.
+      await write(store, 3, 'y', VALUE)
+      await store.settle()
+      await reclaimed(store, emptying(RIGHT), async () => Math.round((store.storedBytes ?? 0) / MiB) === 2)
+      assert.ok((await store.diskBytes(LEFT)) > 0.9 * MiB)
+      await store.destroyGroup(3, RIGHT)
+      await reclaimed(store, emptying(), async () => (await store.diskBytes(ALL)) < 0.1 * MiB)
+    })
+
     test('on a nearly full disk, a range is compacted although most of it is live', async (t) => {
       const store = await filled(t)
       await write(store, 2, 'a', undefined, 3)
