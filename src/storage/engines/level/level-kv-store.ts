@@ -57,7 +57,9 @@ const TABLE_OPTIONS = {
 }
 /**
  * Keeps the tables of 40 GB open; the default covers 8 GB. A read from an unopened table takes 400 us instead of 33 us.
- * Each open table holds up to 100 KB of index. LevelDB limits its own file descriptors to a fifth of the process limit.
+ * An open table holds its index on the native heap, with a key per block. With Snappy and data that shrinks to a quarter,
+ * that is 120 KB for keys of 16 bytes, 280 KB for 64 and 700 KB for 200, which the manual's sizing rules include. LevelDB
+ * limits its own file descriptors to a fifth of the process limit.
  */
 const OPEN_TABLES_MAX = 5_000
 /** Several installations write at once, and must leave room in level 0 for the flushes that requests wait for. */

@@ -17,7 +17,9 @@ import type { TableLinks } from './table-links.ts'
 const CONCURRENT_CHECKS = 4
 /** A long check, as for a Raft snapshot, gives up its lane after this many blocks, so that gets do not wait for its end. */
 const STEP_BLOCKS = 16
-/** Enough for about 20 GB of tables with short keys. Beyond that, a read may have to load an index again. */
+/**
+ * With short keys, enough for about 20 GB of tables, or 2 GB with Snappy. Beyond that, a read may have to load an index again.
+ */
 const INDEX_CACHE_BYTES = 32 * 1024 * 1024
 
 /** Rejects with DAMAGED if a completed read of these ranges may be wrong. */
