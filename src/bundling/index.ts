@@ -33,8 +33,8 @@ function withdrawRequire(): void {
     Reflect.deleteProperty(globalThis, 'require')
 }
 
-/** Runs a dynamic import of a part of the library, which is loaded on first use to keep an application's start fast. */
-export async function importLazily<Module>(load: () => Promise<Module>): Promise<Module> {
+/** Runs a dynamic import of a part of the library. */
+export async function withGlobalRequire<Module>(load: () => Promise<Module>): Promise<Module> {
   provideRequire()
   try {
     return await load()

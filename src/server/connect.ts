@@ -1,10 +1,12 @@
-import { importLazily } from '../bundling/index.ts'
 import { type ClientTls, NodeWire } from '../client/http/node/index.ts'
 import { type Client, checkOptions, invalidArgument, openHttpClient, toGatewayUrls } from '../client/index.ts'
 import { withoutCredentials } from './config/address.ts'
 import type { ConnectOptions, ConnectTls } from './connect-options.ts'
 import { copyOptions } from './runtime/copy-options.ts'
+import { lazyPart, OPEN_FILES } from './runtime/lazy-part.ts'
 import { readTextFile } from './runtime/read-text-file.ts'
+
+const loadNatsClient = /* @__PURE__ */ lazyPart('the NATS client', () => import('./connect-nats.ts'), OPEN_FILES.store)
 
 /** The options that apply only to NATS. */
 const NATS_OPTIONS = {
@@ -58,7 +60,7 @@ export async function connect(url: string, options: ConnectOptions = {}): Promis
   }
   // Reading by name includes inherited options.
   const copied: ConnectOptions = Object.fromEntries(CONNECT_NAMES.map((name) => [name, copyOptions(options[name])]))
-  const { connectOverNats } = await importLazily(() => import('./connect-nats.ts'))
+  const { connectOverNats } = await loadNatsClient()
   return await connectOverNats(url, copied)
 }
 

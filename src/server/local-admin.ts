@@ -3,24 +3,30 @@
  * so every client returns the same documents. This gateway has no port, and is loaded on first use.
  */
 
-import { errorMessage, onAbort, silentLogger } from '../base/index.ts'
-import { importLazily } from '../bundling/index.ts'
+import { onAbort, silentLogger } from '../base/index.ts'
 import { problemError, type SendAdmin } from '../client/index.ts'
 import type { Gateway, GatewayOptions } from '../gateway/index.ts'
 import { errorValue, FlotillaError } from '../protocol/index.ts'
 import type { Router } from '../router/index.ts'
+import { lazyPart, OPEN_FILES } from './runtime/lazy-part.ts'
 import { systemClock, systemRandom } from './system.ts'
 import { VERSION } from './version.ts'
 
+const loadGateway = /* @__PURE__ */ lazyPart('the admin API', () => import('../gateway/index.ts'), OPEN_FILES.gateway)
+
+type StartGateway = (options: GatewayOptions) => Promise<Gateway>
 /** Describes the store in this process. */
 type LocalStore = Pick<GatewayOptions, 'storeId' | 'network' | 'feeds' | 'events'> & { notReady(): string[] }
 
 export class LocalAdmin {
   readonly #router: Router
   readonly #store: LocalStore | undefined
+  readonly #start: StartGateway | undefined
   #gateway: Promise<Gateway> | undefined
 
-  constructor(router: Router, store?: LocalStore) {
+  /** A caller that has already loaded the gateway passes `start`, so that no further file is needed. */
+  constructor(router: Router, store?: LocalStore, start?: StartGateway) {
+    this.#start = start
     this.#router = router
     this.#store = store
   }
@@ -29,8 +35,7 @@ export class LocalAdmin {
     this.#gateway ??= this.#open().catch((error: unknown) => {
       // The package's files may be missing only while it is being installed again.
       this.#gateway = undefined
-      const message = `the admin API cannot be loaded: ${errorMessage(error)}. Restart the application after upgrading flotilla`
-      throw new FlotillaError(errorValue('UNAVAILABLE', message, { outcome: 'none' }), { cause: error })
+      throw error
     })
     const headers = timeoutMs === undefined ? {} : { 'flotilla-timeout-ms': String(Math.ceil(timeoutMs)) }
     // A Request would add a lasting listener to the caller's signal, and raise that signal's listener limit.
@@ -54,7 +59,7 @@ export class LocalAdmin {
   }
 
   async #open(): Promise<Gateway> {
-    const { startGateway } = await importLazily(() => import('../gateway/index.ts'))
+    const startGateway = this.#start ?? (await loadGateway()).startGateway
     const store = this.#store
     return await startGateway({
       storeId: 'client',

@@ -4,8 +4,10 @@
  */
 
 import { planPlacementShard, type StoreId } from '../../shard-map/index.ts'
-import { MemoryBudget } from '../base/index.ts'
+import { type Logger, MemoryBudget } from '../base/index.ts'
 import { Executor } from '../executor/index.ts'
+import { watchInstallation } from '../installation/index.ts'
+import type { Condition } from '../protocol/index.ts'
 import { createRouter, type Router } from '../router/index.ts'
 import { type DataStore, DISK_LIMITS_DEFAULT, type LogStore, logBytesFor } from '../storage/index.ts'
 import { RouterPort, StandaloneRouterPort, Store } from '../store/index.ts'
@@ -41,7 +43,20 @@ export interface Node {
 }
 
 export async function openNode(options: NodeOptions): Promise<Node> {
-  return composeNode(options, await openStorage(options))
+  const node = await composeNode(options, await openStorage(options))
+  const stopWatching = reportReplacedFiles(node.store, options.logger)
+  return { ...node, close: () => node.close().finally(stopWatching) }
+}
+
+/** Returns a function that ends the reports. */
+function reportReplacedFiles(store: Store, logger: Logger): () => void {
+  const detail = "the package's files have been replaced or removed, so the store needs a restart"
+  let conditions: readonly Condition[] = []
+  store.conditions.sources.push(() => conditions)
+  return watchInstallation((isReplaced) => {
+    conditions = isReplaced ? [{ code: 'restart-required', detail }] : []
+    if (isReplaced) logger.log('warn', detail)
+  })
 }
 
 /** Composes a node on storage supplied by the caller, and releases that storage on close. */

@@ -14,6 +14,7 @@ import {
   hasEngine,
   LevelKvStore,
   type LevelOptions,
+  loadSnappy,
   markChecked,
   memtableMergeBytes,
   Reopener,
@@ -209,7 +210,7 @@ function locationOf(options: DataStoreOptions): EngineLocation {
         ...withRecordScrubber(clock, () =>
           files.open(() => openSalvaged({ directory, files, open, startupCheckBytes, logger: options.logger })),
         ),
-        runnerOn: (kv) => new InlineRunner(kv, staging, clock, new WorkerTasks()),
+        runnerOn: (kv) => new InlineRunner(kv, staging, clock, new WorkerTasks(options.logger)),
       }
     }
     case 'memory': {
@@ -258,7 +259,12 @@ function levelLocation(
   let repairedKeys = 0
   const level = (): LevelKvStore => present(opened, 'the engine that was opened')
   const runnerOn = ({ allowsUnchecksummed }: ChecksummedKvStore): SnapshotRunner =>
-    new WorkerRunner(level(), { level: database, allowsUnchecksummed }, files.snapshots)
+    new WorkerRunner(
+      level(),
+      { level: database, allowsUnchecksummed },
+      files.snapshots,
+      new WorkerTasks(options.logger),
+    )
   return {
     corruption,
     scrubber,
@@ -271,8 +277,10 @@ function levelLocation(
     open: () =>
       files.open(async () => {
         repairedKeys += await repairVersions(database.directory, options.logger)
+        // The scrubber needs it later, when the package may have been replaced. It loads while the engine waits for the disk.
+        const pinned = loadSnappy().catch(() => {})
         opened = await LevelKvStore.open(database, scrubber.verifier)
-        await markChecked(database.directory)
+        await Promise.all([markChecked(database.directory), pinned])
         const { directory } = database
         await drainIfShort(opened, directory)
         const reopener = new Reopener({ directory, engine: opened, scrubber, ownership: options.ownership })

@@ -107,7 +107,7 @@ test('createCluster rejects with instructions before it creates a file, unless i
 
 test('flotilla start fails if the installation lacks the worker script', async (t) => {
   cpSync(path.join(ROOT, 'dist/tools'), path.join(modules, 'flotilla/dist/tools'), { recursive: true })
-  const script = 'dist/src/storage/snapshot/worker.js'
+  const script = 'dist/library/workers/snapshot-worker.js'
   rmSync(path.join(modules, 'flotilla', script))
   t.after(() => cpSync(path.join(ROOT, script), path.join(modules, 'flotilla', script)))
   const config = { ...(await settings()), gateway: { listen: `127.0.0.1:${await freePort()}` } }

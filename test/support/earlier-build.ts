@@ -29,14 +29,15 @@ export function reasonToSkip(commit: string): string | false {
 }
 
 export class EarlierBuild {
-  readonly #directory = mkdtempSync(path.join(tmpdir(), 'flotilla-earlier-'))
+  /** The root of the package. */
+  readonly directory = mkdtempSync(path.join(tmpdir(), 'flotilla-earlier-'))
   readonly #starter: string
 
   constructor(commit: string) {
     const archive = execFileSync('git', ['archive', commit], { cwd: ROOT, maxBuffer: 2 ** 28 })
-    execFileSync('tar', ['-x', '-C', this.#directory], { input: archive })
-    symlinkSync(path.join(ROOT, 'node_modules'), path.join(this.#directory, 'node_modules'))
-    this.#starter = path.join(compileCopy(this.#directory), STARTER)
+    execFileSync('tar', ['-x', '-C', this.directory], { input: archive })
+    symlinkSync(path.join(ROOT, 'node_modules'), path.join(this.directory, 'node_modules'))
+    this.#starter = path.join(compileCopy(this.directory), STARTER)
   }
 
   /** Runs a store with a configuration file. */
@@ -55,6 +56,6 @@ export class EarlierBuild {
   }
 
   remove(): void {
-    rmSync(this.#directory, { recursive: true, force: true })
+    rmSync(this.directory, { recursive: true, force: true })
   }
 }

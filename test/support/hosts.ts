@@ -9,7 +9,7 @@ import { freePort } from '../../tools/dev/cluster/ports.ts'
 
 const DIRECTORY = process.env.FLOTILLA_HOSTS_DIR
 export const WITH_HOSTS = {
-  skip: DIRECTORY === undefined && 'SKIPPED: FLOTILLA_HOSTS_DIR must hold express, fastify and workerd',
+  skip: DIRECTORY === undefined && 'SKIPPED: FLOTILLA_HOSTS_DIR must hold the packages of .ci/packages/hosts',
 }
 export const requireHost = (name: string) => createRequire(`${DIRECTORY}/`)(name)
 

@@ -22,7 +22,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
   base: { uses: [] },
   raft: { uses: ['base'] },
   chunks: { uses: ['base'] },
-  storage: { uses: ['base', 'chunks'], types: ['raft'] },
+  storage: { uses: ['base', 'chunks', 'installation'], types: ['raft'] },
   machine: { uses: ['base', 'shard-map'], types: ['storage'] },
   protocol: { uses: ['base', 'shard-map', 'machine'], types: ['raft', 'transport'] },
   transport: { uses: ['base'] },
@@ -32,8 +32,9 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
   router: { uses: ['base', 'shard-map', 'machine', 'protocol'], types: ['transport'] },
   client: { uses: ['base', 'protocol'], types: ['shard-map', 'machine', 'router'] },
   executor: { uses: ['base', 'protocol', 'client'], types: ['shard-map', 'machine', 'router'] },
-  gateway: { uses: ['base', 'chunks', 'shard-map', 'protocol'], types: ['router'] },
+  gateway: { uses: ['base', 'chunks', 'installation', 'shard-map', 'protocol'], types: ['router'] },
   bundling: { uses: [] },
+  installation: { uses: [] },
   subprocess: { uses: [] },
   observe: { uses: ['base'] },
   /** Runs in browsers and imports only the gateway's response types. */
@@ -41,6 +42,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
   server: {
     uses: [
       'bundling',
+      'installation',
       'base',
       'shard-map',
       'raft',
@@ -115,7 +117,7 @@ export const PACKAGE_OWNERS: Readonly<Record<string, readonly string[]>> = {
   '@msgpack/msgpack': ['machine', 'transport', 'gateway', 'client'], // documents, frames and HTTP bodies
   'classic-level': ['storage', 'tools', 'bench'], // tools: the migration ledger; bench: the embedded comparison
   'abstract-level': ['storage', 'level'], // storage: the LevelDB engine; level: the adapter
-  snappyjs: ['storage'], // loaded at the first compressed block
+  snappyjs: ['storage'],
   piscina: ['storage'],
   'eventsource-parser': ['client'],
   '@hono/node-server': ['gateway'],

@@ -1,21 +1,42 @@
 /**
  * Build step: bundles the library into `dist/library/` and the CLI into `dist/tools/program/`, so that Node loads a few
  * files instead of about 600 modules. npm packages stay external, and source maps make stack traces name source files.
- * A profiled CLI runs the unbundled modules, because profilers ignore source maps.
+ * A profiled CLI runs the unbundled modules, because profilers ignore source maps. Both bundles start their threads and
+ * processes from `dist/library/workers/`. The step also gives all code the id of the build.
  */
-import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { appendFileSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
+import { buildInfoOf } from './build-info.mjs'
 import { DirectImports } from './direct-imports.mjs'
 import { toLineMap } from './line-map.mjs'
 
 const ROOT = path.resolve(path.dirname(fileURLToPath(import.meta.url)), '../..')
 const LIBRARY = 'dist/library'
+const WORKERS = 'dist/library/workers'
 const PROGRAM = 'dist/tools/program'
 const REQUIRE_SHIM = 'src/bundling/index.ts'
 /** Evaluates an application's machine modules, which must see the same classes when they import `flotilla`. */
 const MACHINE_WORKER = 'src/server/machine-modules/machine-worker.ts'
+const SNAPSHOT_WORKER = 'src/storage/snapshot/worker.ts'
+const MACHINE_MAIN = 'src/server/machine-modules/machine-main.ts'
+/** The bundled files of the entry points that the code starts by path. */
+const STARTED = {
+  [SNAPSHOT_WORKER]: `${WORKERS}/snapshot-worker.js`,
+  [MACHINE_MAIN]: `${WORKERS}/machine-main.js`,
+  [MACHINE_WORKER]: `${LIBRARY}/machine-worker.js`,
+}
+const ENTRY_URL =
+  /new URL\(\s*import\.meta\.url\.endsWith\('\.ts'\) \? '(\.\/[\w-]+\.ts)' : '[^']+',\s*import\.meta\.url,?\s*\)/
+
+const INFO = buildInfoOf(ROOT)
+const BUILD_ID = 'src/installation/build-id.ts'
+/** The modules that have other contents in a bundle. */
+const REPLACED = {
+  [BUILD_ID]: `export const BUILD_ID = '${INFO.build}'\n`,
+  'src/installation/source-loader.ts': 'export const sourceLoader = () => []\n',
+}
 
 const sourceOf = (file) => path.relative(ROOT, file).replaceAll(path.sep, '/')
 const compiledOf = (source) => `dist/${source.replace(/\.ts$/, '.js')}`
@@ -27,7 +48,13 @@ const relativeUrl = (directory, file) => path.posix.relative(directory, file)
  */
 function withModuleUrl(text, file, outdir) {
   const url = `import.meta.url?.replace(${new RegExp(`/${outdir}/[^/]+$`)}, '/${compiledOf(sourceOf(file))}')`
-  return text.replaceAll('import.meta.url', () => url)
+  const rewrite = (part) => part.replaceAll('import.meta.url', () => url)
+  const [expression, name] = ENTRY_URL.exec(text) ?? []
+  if (name === undefined) return rewrite(text)
+  // The path of an entry point must be a literal, so that tools which trace an application's files can follow it.
+  const entry = relativeUrl(outdir, STARTED[sourceOf(path.resolve(path.dirname(file), name))])
+  const literal = `new URL('${entry.startsWith('.') ? entry : `./${entry}`}', import.meta.url)${expression.replaceAll(/[^\n]/g, '')}`
+  return text.split(expression).map(rewrite).join(literal)
 }
 
 function sources(outdir, imports) {
@@ -35,7 +62,7 @@ function sources(outdir, imports) {
     name: 'sources',
     setup({ onLoad }) {
       onLoad({ filter: /\.ts$/ }, ({ path: file }) => {
-        const text = withModuleUrl(readFileSync(file, 'utf8'), file, outdir)
+        const text = REPLACED[sourceOf(file)] ?? withModuleUrl(readFileSync(file, 'utf8'), file, outdir)
         return { contents: imports?.rewrite(text, file) ?? text, loader: 'ts' }
       })
     },
@@ -81,6 +108,20 @@ async function bundle(outdir, entries, imports) {
   }
 }
 
+/**
+ * The code reads these through computed paths, which tracers such as @vercel/nft cannot follow. A literal in the library
+ * would make an application's bundler process them, so they are named in the worker, which it only traces or copies.
+ */
+function nameDataFiles() {
+  const consoleFiles = ['dist/src/console', 'src/console/static'].flatMap((folder) =>
+    readdirSync(path.join(ROOT, folder), { recursive: true }).map((name) => sourceOf(path.join(ROOT, folder, name))),
+  )
+  const urls = ['dist/build-info.json', ...consoleFiles.filter((file) => /\.(js|css|svg)$/.test(file))].map(
+    (file) => `  visit(new URL('${relativeUrl(WORKERS, file)}', import.meta.url))\n`,
+  )
+  appendFileSync(path.join(ROOT, STARTED[SNAPSHOT_WORKER]), `export function dataFiles(visit) {\n${urls.join('')}}\n`)
+}
+
 async function bundleLibrary() {
   const { exports } = JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8'))
   const entries = Object.values(exports)
@@ -90,8 +131,10 @@ async function bundleLibrary() {
       types.replace(/^\.\/dist\/types\/(.*)\.d\.ts$/, '$1.ts'),
     ])
   await bundle(LIBRARY, { ...Object.fromEntries(entries), 'machine-worker': MACHINE_WORKER }, new DirectImports())
+  await bundle(WORKERS, { 'snapshot-worker': SNAPSHOT_WORKER, 'machine-main': MACHINE_MAIN }, new DirectImports())
+  nameDataFiles()
   const worker = compiledOf(MACHINE_WORKER)
-  const bundled = relativeUrl(path.posix.dirname(worker), `${LIBRARY}/machine-worker.js`)
+  const bundled = relativeUrl(path.posix.dirname(worker), STARTED[MACHINE_WORKER])
   writeFileSync(path.join(ROOT, worker), `import '${bundled}'\n`)
 }
 
@@ -110,3 +153,5 @@ await import(isProfiled ? './flotilla-modules.js' : './program/flotilla.js')
 }
 
 await Promise.all([bundleLibrary(), bundleProgram()])
+writeFileSync(path.join(ROOT, compiledOf(BUILD_ID)), REPLACED[BUILD_ID])
+writeFileSync(path.join(ROOT, 'dist/build-info.json'), `${JSON.stringify(INFO)}\n`)

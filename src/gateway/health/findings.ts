@@ -55,6 +55,10 @@ export const FINDINGS = {
     'warning',
     'Replicas cannot be added or repaired. `flotilla events --type snapshot_failed` shows the reasons.',
   ],
+  'restart-required': [
+    'warning',
+    'Restart the store, or the application that embeds it. Until then, it runs the previous build, and cannot replace its machine process.',
+  ],
   'machine-failing': ['warning', "The store's log has the cause. Fix the machine, or the commands that it receives."],
   'certificate-expiring': ['warning', 'Replace the certificate, and reload or restart the process.'],
   'certificate-expired': ['critical', 'Replace the certificate, and reload or restart the process.'],

@@ -10,12 +10,14 @@ import v8 from 'node:v8'
 import { gzip } from 'node:zlib'
 import type { Shard } from '../../../shard-map/index.ts'
 import { type Clock, errorMessage } from '../../base/index.ts'
-import { importLazily } from '../../bundling/index.ts'
 import type { EventsPort, MetricsPage } from '../../gateway/index.ts'
 import { type Config, redactConfig } from '../config/index.ts'
 import type { Node } from '../node.ts'
+import { lazyPart, OPEN_FILES } from '../runtime/lazy-part.ts'
 import { VERSION } from '../version.ts'
 import { type TarFile, writeTar } from './tar.ts'
+
+const loadPrinter = /* @__PURE__ */ lazyPart('the YAML printer', () => import('../config/print.ts'), OPEN_FILES.store)
 
 export interface BundleSources {
   /** A storeless gateway supplies only a router and its readiness. */
@@ -54,7 +56,7 @@ async function contentOrError(make: () => Promise<string> | string): Promise<str
 
 async function configText(config: Config): Promise<string> {
   // An embedded store needs YAML for nothing else.
-  const { formatConfig } = await importLazily(() => import('../config/print.ts'))
+  const { formatConfig } = await loadPrinter()
   return formatConfig(redactConfig(config))
 }
 

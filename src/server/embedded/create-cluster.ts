@@ -1,10 +1,12 @@
 /** The entry point for a whole cluster inside an application. The stores' code is loaded on first use. */
 import path from 'node:path'
 import { DEFAULTS } from '../../base/index.ts'
-import { importLazily } from '../../bundling/index.ts'
 import { checkOptions } from '../../client/index.ts'
+import { lazyPart, OPEN_FILES } from '../runtime/lazy-part.ts'
 import type { Cluster, CreateClusterOptions } from './cluster-types.ts'
 import { copyStoreOptions, SHARDS_MAX, STORE_OPTIONS, within } from './options.ts'
+
+const loadCluster = /* @__PURE__ */ lazyPart('the cluster', () => import('./in-process-cluster.ts'), OPEN_FILES.store)
 
 const STORES_MAX = 9
 const CLUSTER_OPTIONS = {
@@ -32,6 +34,6 @@ export async function createCluster(options: CreateClusterOptions = {}): Promise
   const dir = options.dir === undefined ? {} : { dir: path.resolve(options.dir) }
   const hub = options.hub === undefined ? {} : { hub: options.hub }
   const settings = { ...copyStoreOptions(options), ...dir, ...hub, stores, replicas, shards }
-  const { startCluster } = await importLazily(() => import('./in-process-cluster.ts'))
+  const { startCluster } = await loadCluster()
   return await startCluster(settings)
 }

@@ -1,10 +1,17 @@
 /** The entry point for one unreplicated store inside an application. The store's code is loaded on first use. */
 import path from 'node:path'
-import { importLazily } from '../../bundling/index.ts'
 import { type Client, checkOptions } from '../../client/index.ts'
 import { copyOptions } from '../runtime/copy-options.ts'
+import { lazyPart, OPEN_FILES } from '../runtime/lazy-part.ts'
 import { copyStoreOptions, SHARDS_MAX, STORE_OPTIONS, within } from './options.ts'
 import type { OpenStoreOptions, StoreWithGateway } from './standalone-types.ts'
+
+const loadStore = /* @__PURE__ */ lazyPart('the store', () => import('./standalone-store.ts'), OPEN_FILES.store)
+const loadStoreWithGateway = /* @__PURE__ */ lazyPart(
+  'the store',
+  () => import('./standalone-gateway.ts'),
+  OPEN_FILES.gateway,
+)
 
 /**
  * Opens or creates a store in a dedicated directory. Rejects with STORE_LOCKED if the directory is in use.
@@ -42,9 +49,9 @@ export async function openStore(dir: string, options: OpenStoreOptions = {}): Pr
     shards,
   }
   if (settings.gateway === undefined) {
-    const { openStandalone } = await importLazily(() => import('./standalone-store.ts'))
+    const { openStandalone } = await loadStore()
     return await openStandalone(settings)
   }
-  const { openWithGateway } = await importLazily(() => import('./standalone-gateway.ts'))
+  const { openWithGateway } = await loadStoreWithGateway()
   return await openWithGateway(settings)
 }

@@ -1,8 +1,9 @@
 /** The command line and environment of the machine process. */
-import { type ChildProcess, fork } from 'node:child_process'
+import type { ChildProcess } from 'node:child_process'
 import { accessSync, constants, existsSync } from 'node:fs'
 import { parse, resolve } from 'node:path'
 import { invalidArgument } from '../../client/index.ts'
+import { BUILD_ID, requireOwnFiles, sourceLoader } from '../../installation/index.ts'
 import type { ProcessData } from './messages.ts'
 
 const HEAP_MIB_MIN = 128
@@ -18,24 +19,27 @@ const PROCESS_FLAG =
 
 export type Launcher = () => ChildProcess
 
-/** Throws INVALID_ARGUMENT if the package has been bundled. */
+/** Throws INVALID_ARGUMENT if the package has been bundled. The launcher throws if another build is installed. */
 export function createLauncher(modules: readonly string[], heapBytes: number, inheritsPreloads: boolean): Launcher {
   const entry = entryPoint()
   const heapMib = Math.max(HEAP_MIB_MIN, Math.ceil(heapBytes / 2 ** 20))
   const paths = modules.map((path) => resolve(path))
-  const data: ProcessData = { paths, residentMibMax: heapMib + OVERHEAD_MIB }
+  const data: ProcessData = { build: BUILD_ID, paths, residentMibMax: heapMib + OVERHEAD_MIB }
   const options = process.env.NODE_OPTIONS?.match(/(?:"(?:\\.|[^"\\])*"|[^ "])+/g) ?? []
   const NODE_OPTIONS = (inheritsPreloads ? options : selectFlags(options, PROCESS_FLAG)).join(' ')
   const env = { ...process.env, NODE_OPTIONS }
   const execArgv = [
-    ...sourceLoader(entry),
+    ...sourceLoader(entry.pathname),
     ...selectFlags(process.execArgv, PROCESS_FLAG),
     ...(inheritsPreloads ? selectFlags(process.execArgv, LOADER_FLAG) : []),
     `--max-old-space-size=${heapMib}`,
     `--max-semi-space-size=${SEMI_SPACE_MIB}`,
   ]
-  return () =>
-    fork(entry, [JSON.stringify(data)], {
+  // A bundler that recognises the call of `fork` fails on its computed path.
+  const { fork } = process.getBuiltinModule('node:child_process')
+  return () => {
+    requireOwnFiles()
+    return fork(entry, [JSON.stringify(data)], {
       cwd: workingDirectory(),
       env,
       execArgv,
@@ -45,6 +49,7 @@ export function createLauncher(modules: readonly string[], heapBytes: number, in
       // Keeps a terminal's signals away. On Windows, only an attached child ends with its parent.
       detached: process.platform !== 'win32',
     })
+  }
 }
 
 /** Node cannot start a worker in a deleted directory. Entering it by name also finds one that has been recreated. */
@@ -60,9 +65,10 @@ function workingDirectory(): string {
 
 function entryPoint(): URL {
   // A CommonJS bundle has no module URL.
-  const base: string | undefined = import.meta.url
-  const entry = base && new URL(`./machine-main.${base.endsWith('.ts') ? 'ts' : 'js'}`, base)
-  if (entry && existsSync(entry)) return entry
+  if (/\/launch\.[jt]s\b/.test(import.meta.url ?? '')) {
+    const entry = new URL(import.meta.url.endsWith('.ts') ? './machine-main.ts' : './machine-main.js', import.meta.url)
+    if (existsSync(entry)) return entry
+  }
   throw invalidArgument(
     'machines: the worker script is missing. If the application is bundled, mark flotilla as external ' +
       '(esbuild: --external:flotilla), or pass machine definitions instead of module paths',
@@ -76,11 +82,4 @@ function selectFlags(words: readonly string[], pattern: RegExp): string[] {
     if (word.startsWith('-')) isKept = pattern.test(word)
     return isKept
   })
-}
-
-/** Runs the sources on versions of Node that do not strip types. */
-function sourceLoader(entry: URL): string[] {
-  if (!entry.pathname.endsWith('.ts') || Reflect.get(process.features, 'typescript')) return []
-  const register = JSON.stringify(import.meta.resolve('tsx/esm/api'))
-  return ['--import', `data:text/javascript,import{register}from${register};register()`]
 }

@@ -4,7 +4,8 @@
  */
 import { writeFileSync } from 'node:fs'
 import { Worker } from 'node:worker_threads'
-import { present } from '../../base/index.ts'
+import { errorMessage, present } from '../../base/index.ts'
+import { refuseOtherBuild } from '../../installation/index.ts'
 import { readOwner, SLOT, sendReport } from './activity.ts'
 import { closeInheritedEngineFiles } from './inherited-files.ts'
 import type { ProcessData, ThreadData } from './messages.ts'
@@ -28,7 +29,10 @@ function setKernelOption(name: string, value: string): void {
 }
 
 function startThread(workerData: ThreadData): void {
-  const entry = new URL(`./machine-worker.${import.meta.url.endsWith('.ts') ? 'ts' : 'js'}`, import.meta.url)
+  const entry = new URL(
+    import.meta.url.endsWith('.ts') ? './machine-worker.ts' : './machine-worker.js',
+    import.meta.url,
+  )
   const worker = new Worker(entry, { workerData })
   worker.on('error', (error) => sendReport({ kind: 'crashed', message: `the machine process failed: ${error}` }))
   worker.on('exit', (code) => {
@@ -38,6 +42,12 @@ function startThread(workerData: ThreadData): void {
 }
 
 const settings: ProcessData = JSON.parse(present(process.argv.pop(), 'the settings of the machine process'))
+try {
+  refuseOtherBuild(settings.build)
+} catch (error) {
+  sendReport({ kind: 'failed', owner: undefined, message: errorMessage(error) })
+  process.exit(1)
+}
 const data = { ...settings, activity: new Int32Array(new SharedArrayBuffer(4 * Object.keys(SLOT).length)) }
 closeInheritedEngineFiles()
 containProcess()

@@ -13,6 +13,7 @@ import {
   stackOf,
   toMachineTable,
 } from '../../executor/index.ts'
+import { refuseOtherBuild } from '../../installation/index.ts'
 import { FlotillaError } from '../../protocol/index.ts'
 import { systemClock } from '../system.ts'
 import { sendReport } from './activity.ts'
@@ -72,6 +73,8 @@ async function serve({ paths, activity }: ThreadData): Promise<void> {
   send({ kind: 'ready', names: host.names })
 }
 
+// Release 0.4.0 starts this file as a thread of the store, which has no pipe for reports.
+refuseOtherBuild(workerData.build)
 await serve(workerData).catch((error: unknown) =>
   sendReport({ kind: 'failed', owner: undefined, message: isError(error) ? error.message : stackOf(error) }),
 )

@@ -3,6 +3,8 @@ import type { Evaluation, GroupReads, GroupTask } from '../../executor/index.ts'
 import type { ErrorValue } from '../../protocol/index.ts'
 
 export interface ProcessData {
+  /** The store's `BUILD_ID`. */
+  readonly build: string
   readonly paths: readonly string[]
   readonly residentMibMax: number
 }

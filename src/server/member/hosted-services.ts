@@ -1,16 +1,18 @@
 /** The parts of a running store that `startStore` and `openStore` offer to the application. */
+import { startGateway } from '../../gateway/index.ts'
 import { LocalAdmin } from '../local-admin.ts'
 import type { RunningStore } from '../start-node.ts'
 import type { HostedGateway } from './types.ts'
 
 export function adminOf({ parts: { node, feeds, services } }: RunningStore): LocalAdmin {
-  return new LocalAdmin(node.router, {
+  const store = {
     storeId: node.id,
     notReady: node.notReady,
     network: () => node.transport.selector?.report(),
     feeds: () => feeds.describe(),
     events: services.events,
-  })
+  }
+  return new LocalAdmin(node.router, store, startGateway)
 }
 
 export function hostedGatewayOf({ address, parts: { gateway } }: RunningStore): HostedGateway {

@@ -1,8 +1,11 @@
 /** The entry point for a cluster member inside an application. The store's code is loaded on first use. */
-import { importLazily } from '../../bundling/index.ts'
+
 import { checkOptions, invalidArgument } from '../../client/index.ts'
 import { copyOptions } from '../runtime/copy-options.ts'
+import { lazyPart, OPEN_FILES } from '../runtime/lazy-part.ts'
 import type { EmbeddedStore, StartStoreOptions } from './types.ts'
+
+const loadMember = /* @__PURE__ */ lazyPart('the store', () => import('./member-store.ts'), OPEN_FILES.gateway)
 
 /**
  * Starts a cluster member in this process, and resolves when it is ready, which requires a quorum of the cluster.
@@ -29,7 +32,7 @@ export async function startStore(options: StartStoreOptions): Promise<EmbeddedSt
     throw invalidArgument('machines must be an array of module paths or results of defineMachine')
   const host = { logger, events, machines: [...machines], signal }
   const [copied, directory] = [copyOptions(settings), workingDirectory()]
-  const { startMember } = await importLazily(() => import('./member-store.ts'))
+  const { startMember } = await loadMember()
   return await startMember(copied, host, directory)
 }
 

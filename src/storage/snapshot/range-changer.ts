@@ -38,6 +38,12 @@ export interface Destruction {
   readonly keepsState: boolean
 }
 
+export interface RangeResult {
+  /** The group's new batch sequence numbers. */
+  readonly links: readonly number[]
+  readonly changes: RangeChanges
+}
+
 /** Deletes the range's records and metadata rows, then the group's destroy marker. */
 export async function destroyRange(
   kv: ChecksummedKvStore,

@@ -10,18 +10,11 @@ import { BatchSequence } from '../integrity/batch-sequence.ts'
 import type { ChecksummedKvStore } from '../integrity/checksummed-kv-store.ts'
 import type { InstallMarker } from '../layout.ts'
 import type { GroupId } from '../log-store.ts'
-import type { RangeChanges } from '../space/range-ledger.ts'
 import { InlineExport } from './inline-export.ts'
 import { deletionPause, InstallRate, installationPause, type Sleeper } from './install-rate.ts'
-import { type Destruction, destroyRange, installRange } from './range-changer.ts'
+import { type Destruction, destroyRange, installRange, type RangeResult } from './range-changer.ts'
 import type { Staging } from './staging.ts'
 import type { WorkerTasks } from './worker-tasks.ts'
-
-export interface RangeResult {
-  /** The group's new batch sequence numbers. */
-  readonly links: readonly number[]
-  readonly changes: RangeChanges
-}
 
 export interface SnapshotRunner extends BulkWork {
   /** Starts once `ready` resolves, and fails if it rejects. */

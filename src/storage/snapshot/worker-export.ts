@@ -4,13 +4,12 @@
  */
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import { assert } from '../../base/index.ts'
-import { DataStoreError, type KeyRange, type SnapshotExport } from '../data-store.ts'
+import { DataStoreError, type SnapshotExport } from '../data-store.ts'
 import { engineError } from '../engines/engine-error.ts'
-import type { GroupId } from '../log-store.ts'
-import type { ExportTask, TaskOutcome, ToMain, ToWorker } from './worker-protocol.ts'
+import type { TaskOutcome, ToMain, ToWorker } from './worker-protocol.ts'
 
-/** Runs the task in a worker; resolves when it has ended. */
-export type RunExport = (task: Pick<ExportTask, 'group' | 'range' | 'port'>) => Promise<TaskOutcome>
+/** Runs the task, and resolves when it has ended. `connect` returns the port for one attempt. */
+export type RunExport = (connect: () => MessagePort) => Promise<TaskOutcome>
 
 interface Waiter<T> {
   readonly resolve: (value: T) => void
@@ -28,13 +27,13 @@ export class WorkerExport implements SnapshotExport {
   #complete = false
   #failure: DataStoreError | undefined
 
-  constructor(group: GroupId, range: KeyRange, ready: Promise<void>, run: RunExport) {
+  constructor(ready: Promise<void>, run: RunExport) {
     this.state = new Promise((resolve, reject) => {
       this.#stateWaiter = { resolve, reject }
     })
     // The caller may observe only `next`, so prevent an unhandled rejection.
     this.state.catch(() => {})
-    this.released = this.#run(group, range, ready, run)
+    this.released = this.#run(ready, run)
   }
 
   next(): Promise<Uint8Array | undefined> {
@@ -57,22 +56,17 @@ export class WorkerExport implements SnapshotExport {
     this.#post({ kind: 'cancel' })
   }
 
-  async #run(group: GroupId, range: KeyRange, ready: Promise<void>, run: RunExport): Promise<void> {
+  async #run(ready: Promise<void>, run: RunExport): Promise<void> {
     try {
       await ready
       if (this.#failure !== undefined) return
-      const { port1, port2 } = new MessageChannel()
-      this.#port = port1
-      const released = new Promise<void>((resolve) => {
-        port1.on('message', (message: ToMain) => {
-          this.#receive(message)
-          if (message.kind === 'end') resolve()
-        })
+      let onEnd = (): void => {}
+      const ended = new Promise<void>((resolve) => {
+        onEnd = resolve
       })
-      // Wait for the port's final message. The task matters only if the worker dies before sending it.
-      const task = run({ group, range, port: port2 })
-      await Promise.race([released, task.then(() => released)])
-      await task
+      await run(() => this.#connect(onEnd))
+      // The port and the task's result are not ordered.
+      await ended
     } catch (error) {
       // Report a failed flush or a dead worker through `next`.
       this.#fail(engineError(error, 'export a snapshot'))
@@ -80,6 +74,20 @@ export class WorkerExport implements SnapshotExport {
       this.#port?.close()
       this.#port = undefined
     }
+  }
+
+  /** Replaces the port of an earlier attempt, which has sent nothing. */
+  #connect(onEnd: () => void): MessagePort {
+    this.#port?.close()
+    const { port1, port2 } = new MessageChannel()
+    this.#port = port1
+    port1.on('message', (message: ToMain) => {
+      if (this.#port !== port1) return
+      this.#receive(message)
+      if (message.kind === 'end') onEnd()
+    })
+    if (this.#failure !== undefined) this.#post({ kind: 'cancel' })
+    return port2
   }
 
   #receive(message: ToMain): void {

@@ -4,6 +4,8 @@ import { availableParallelism } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import type { Piscina } from 'piscina'
 import { errorMessage } from '../../base/index.ts'
+import { BUILD_ID, lazily, requireOwnFiles, sourceLoader } from '../../installation/index.ts'
+import type { Attempt, Envelope } from './worker-protocol.ts'
 
 /** More threads would compete with request processing. */
 const THREADS_MAX = availableParallelism() < 4 ? 1 : 2
@@ -14,10 +16,13 @@ const TASKS_PER_THREAD_MAX = 16
 /** Moves come in bursts, and starting a thread takes half a second. */
 const IDLE_MS_MAX = 30_000
 
+/** Most short-lived embedded stores never need a worker. */
+const loadPiscina = lazily(() => import('piscina'))
+
 export class WorkerPool {
   readonly #pool: Promise<Piscina>
   /** The reject functions of unfinished tasks. A race with one shared promise would retain every task's result. */
-  readonly #unfinished = new Set<(error: unknown) => void>()
+  readonly #unfinished = new Map<(error: unknown) => void, Attempt>()
   #broken = false
 
   constructor() {
@@ -31,12 +36,12 @@ export class WorkerPool {
   }
 
   async #open(): Promise<Piscina> {
-    // Most short-lived embedded stores never need a worker.
-    const { Piscina } = await import('piscina')
+    const { Piscina } = await loadPiscina()
     const filename = workerFile()
     const pool = new Piscina({
       filename,
-      ...(filename.endsWith('.ts') ? sourceLoader() : withoutPreloads()),
+      name: 'run',
+      ...withoutPreloads(filename),
       minThreads: 0,
       maxThreads: THREADS_MAX,
       concurrentTasksPerWorker: TASKS_PER_THREAD_MAX,
@@ -45,11 +50,10 @@ export class WorkerPool {
       // Idle threads must keep running their event loops, so that ports close.
       atomics: 'disabled',
     })
-    // If a thread dies outside a task, such as at start-up, Piscina leaves the tasks queued.
+    // If a thread dies outside a task, such as at start-up, Piscina leaves the tasks queued. Those of other threads go on.
     pool.on('error', (error: unknown) => {
       this.#broken = true
-      for (const reject of this.#unfinished) reject(error)
-      this.#unfinished.clear()
+      for (const [reject, { hasBegun }] of this.#unfinished) if (hasBegun?.() !== true) reject(error)
     })
     return pool
   }
@@ -59,12 +63,15 @@ export class WorkerPool {
     return this.#broken
   }
 
-  /** Calls the function `name` of the worker file with `task`. Rejects when the thread dies. */
-  async run<T>(name: string, task: object, transferList: readonly object[]): Promise<T> {
-    const options = { name, transferList: [...transferList] as never }
-    const running = this.#pool.then((pool): Promise<T> => pool.run(task, options))
+  /** Rejects if another build is installed, or if the thread cannot start or dies. */
+  async run<T>(attempt: Attempt): Promise<T> {
+    // Any task may start a thread.
+    requireOwnFiles()
+    const envelope: Envelope = { build: BUILD_ID, task: attempt.task }
+    const options = { transferList: [...(attempt.ports ?? [])] as never }
+    const running = this.#pool.then((pool): Promise<T> => pool.run(envelope, options))
     return await new Promise<T>((resolve, reject) => {
-      this.#unfinished.add(reject)
+      this.#unfinished.set(reject, attempt)
       void running.then(resolve, reject).finally(() => this.#unfinished.delete(reject))
     })
   }
@@ -84,7 +91,7 @@ export function snapshotWorkersUnavailable(): string | undefined {
   return existsSync(workerFile()) ? undefined : `${workerFile()} is missing`
 }
 
-/** Sources run as .ts, the compiled package as .js; a worker is started from the same kind of file as this one. */
+/** The bundler replaces this expression with the path of the bundled worker. */
 function workerFile(): string {
   return fileURLToPath(new URL(import.meta.url.endsWith('.ts') ? './worker.ts' : './worker.js', import.meta.url))
 }
@@ -94,7 +101,7 @@ export async function checkSnapshotWorkers(): Promise<string | undefined> {
   let pool: WorkerPool | undefined
   try {
     pool = new WorkerPool()
-    await pool.run('ping', {}, [])
+    await pool.run({ task: { kind: 'ping' } })
     return undefined
   } catch (error) {
     return errorMessage(error)
@@ -104,17 +111,8 @@ export async function checkSnapshotWorkers(): Promise<string | undefined> {
 }
 
 /** A thread would run the process's preloaded modules again, which fails if one opens a port. */
-function withoutPreloads(): { execArgv?: string[]; env?: Record<string, string> } {
+function withoutPreloads(filename: string): { execArgv?: string[]; env?: Record<string, string> } {
   // Under Yarn Plug'n'Play, a preload resolves the packages.
   if (process.versions.pnp !== undefined) return {}
-  return { execArgv: [], env: { ...process.env, NODE_OPTIONS: '' } }
-}
-
-/**
- * Registers tsx in workers on Node 20, which neither strips types nor inherits loaders. Compiled builds do not need it.
- */
-function sourceLoader(): { execArgv?: string[] } {
-  if (Number(process.versions.node.split('.')[0]) >= 22) return {}
-  const register = JSON.stringify(import.meta.resolve('tsx/esm/api'))
-  return { execArgv: ['--import', `data:text/javascript,import{register}from${register};register()`] }
+  return { execArgv: sourceLoader(filename), env: { ...process.env, NODE_OPTIONS: '' } }
 }

@@ -17,6 +17,7 @@ export interface WorkerDatabase {
 }
 
 export interface ExportTask {
+  readonly kind: 'export'
   readonly database: WorkerDatabase
   readonly group: GroupId
   readonly range: KeyRange
@@ -24,6 +25,7 @@ export interface ExportTask {
 }
 
 export interface InstallTask {
+  readonly kind: 'install'
   readonly database: WorkerDatabase
   readonly stagingDirectory: string
   readonly group: GroupId
@@ -33,16 +35,37 @@ export interface InstallTask {
   readonly rate: SharedArrayBuffer
 }
 
-export interface EncodeTask {
+interface EncodeTask {
+  readonly kind: 'encode'
   readonly records: Uint8Array
   readonly encoding: ChunkEncoding
 }
 
 export interface DestroyTask {
+  readonly kind: 'destroy'
   readonly database: WorkerDatabase
   readonly group: GroupId
   readonly links: readonly number[]
   readonly destruction: Destruction
+}
+
+/** `ping` shows that a thread has started and loaded its modules. */
+export type Task = ExportTask | InstallTask | DestroyTask | EncodeTask | { readonly kind: 'ping' }
+
+export interface Envelope {
+  /** The sender's `BUILD_ID`. */
+  readonly build: string
+  readonly task: Task
+}
+
+/** One attempt to run a task. Its ports are transferred, so they cannot serve a second one. */
+export interface Attempt {
+  readonly task: Task
+  readonly ports?: readonly object[]
+  /** Whether the task may have used the database. If absent, the task can always be repeated. */
+  readonly hasBegun?: () => boolean
+  /** Called when the attempt has ended or was abandoned. The task can no longer use the database afterwards. */
+  readonly end?: () => void
 }
 
 export type TaskOutcome<Result = void> =

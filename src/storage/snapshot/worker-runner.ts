@@ -8,8 +8,8 @@ import type { LevelKvStore } from '../engines/level/index.ts'
 import type { InstallMarker } from '../layout.ts'
 import type { GroupId } from '../log-store.ts'
 import { InstallRate } from './install-rate.ts'
-import type { Destruction } from './range-changer.ts'
-import type { RangeResult, SnapshotRunner } from './runner.ts'
+import type { Destruction, RangeResult } from './range-changer.ts'
+import type { SnapshotRunner } from './runner.ts'
 import { WorkerExport } from './worker-export.ts'
 import {
   type DestroyTask,
@@ -19,63 +19,58 @@ import {
   type TaskOutcome,
   type WorkerDatabase,
 } from './worker-protocol.ts'
-import { WorkerTasks } from './worker-tasks.ts'
+import type { WorkerTasks } from './worker-tasks.ts'
 
 export class WorkerRunner implements SnapshotRunner {
   readonly #engine: LevelKvStore
   readonly #database: WorkerDatabase
   readonly #stagingDirectory: string
   readonly #exports = new Set<WorkerExport>()
-  readonly #tasks = new WorkerTasks()
+  readonly #tasks: WorkerTasks
   readonly #installRate = new InstallRate()
 
-  constructor(engine: LevelKvStore, database: WorkerDatabase, stagingDirectory: string) {
+  constructor(engine: LevelKvStore, database: WorkerDatabase, stagingDirectory: string, tasks: WorkerTasks) {
+    this.#tasks = tasks
     this.#engine = engine
     this.#database = database
     this.#stagingDirectory = stagingDirectory
   }
 
   startExport(group: GroupId, range: KeyRange, ready: Promise<void>): SnapshotExport {
-    const run = new WorkerExport(group, range, ready, ({ port }) => {
-      const task: ExportTask = { database: this.#database, group, range, port }
-      return this.#run('exportRange', task, [port])
-    })
+    const run = new WorkerExport(ready, (connect) =>
+      this.#run((database) => ({ kind: 'export', database, group, range, port: connect() })),
+    )
     this.#exports.add(run)
     this.#tasks.track(run.released.finally(() => this.#exports.delete(run)))
     return run
   }
 
   async install(group: GroupId, links: readonly number[], marker: InstallMarker): Promise<RangeResult> {
-    const task: InstallTask = {
-      database: this.#database,
-      stagingDirectory: this.#stagingDirectory,
-      group,
-      links,
-      marker,
-      rate: this.#installRate.memory,
-    }
-    return resultOf(await this.#installRate.share(() => this.#run<RangeResult>('installSnapshot', task)))
+    const task = { stagingDirectory: this.#stagingDirectory, group, links, marker, rate: this.#installRate.memory }
+    return resultOf(
+      await this.#installRate.share(() =>
+        this.#run<RangeResult>((database) => ({ kind: 'install', database, ...task })),
+      ),
+    )
   }
 
   async destroy(group: GroupId, links: readonly number[], destruction: Destruction): Promise<RangeResult> {
-    const task: DestroyTask = { database: this.#database, group, links, destruction }
-    return resultOf(await this.#run<RangeResult>('destroyGroup', task))
+    return resultOf(
+      await this.#run<RangeResult>((database) => ({ kind: 'destroy', database, group, links, destruction })),
+    )
   }
 
   /** Runs a task whose database handle is linked to the main thread's. */
-  async #run<Result>(
-    name: string,
-    task: ExportTask | InstallTask | DestroyTask,
-    ports: readonly object[] = [],
+  #run<Result>(
+    taskFor: (database: WorkerDatabase) => ExportTask | InstallTask | DestroyTask,
   ): Promise<TaskOutcome<Result>> {
-    const server = this.#engine.serveWorker()
-    const { link } = server
-    const database = { ...task.database, level: { ...task.database.level, link } }
-    try {
-      return await this.#tasks.run(name, { ...task, database }, [...ports, link.port])
-    } finally {
-      server.close()
-    }
+    return this.#tasks.run(() => {
+      const server = this.#engine.serveWorker()
+      const { link } = server
+      const task = taskFor({ ...this.#database, level: { ...this.#database.level, link } })
+      const ports = task.kind === 'export' ? [link.port, task.port] : [link.port]
+      return { task, ports, hasBegun: () => server.isAttached, end: () => server.close() }
+    })
   }
 
   encode(records: Uint8Array, encoding: ChunkEncoding): Promise<EncodedChunk> {

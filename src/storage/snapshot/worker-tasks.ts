@@ -1,36 +1,66 @@
-/** Runs and tracks tasks in the snapshot workers. It starts no thread before the first task. */
+/**
+ * Runs and tracks tasks in the snapshot workers. It starts no thread before the first task.
+ *
+ * A worker may be unable to start, for example because the package has been replaced, or because the process is out of
+ * file descriptors. A task that has not begun then runs on the main thread. One that has begun is never repeated.
+ */
+import { errorMessage, type Logger } from '../../base/index.ts'
 import { type ChunkEncoding, type EncodedChunk, encodeRecords } from '../../chunks/index.ts'
 import { engineError } from '../engines/engine-error.ts'
+import { runTask } from './tasks.ts'
 import { WorkerPool } from './worker-pool.ts'
-import type { DestroyTask, EncodeTask, ExportTask, InstallTask, TaskOutcome } from './worker-protocol.ts'
+import type { Attempt } from './worker-protocol.ts'
 
 /** Encoding this much takes about a millisecond, which does not justify starting a thread. */
 const INLINE_BYTES_MAX = 16 * 1024
 
 export class WorkerTasks {
   readonly #tasks = new Set<Promise<unknown>>()
+  readonly #logger: Logger | undefined
   #isClosed = false
+  #isFallingBack = false
   #pool: WorkerPool | undefined
 
-  /** Opens no database, so it suits every engine. */
+  constructor(logger: Logger | undefined) {
+    this.#logger = logger
+  }
+
+  /** Opens no database, so it suits every engine. The records are copied, because a second attempt needs them. */
   async encode(records: Uint8Array, encoding: ChunkEncoding): Promise<EncodedChunk> {
     // A throttled export may finish during shutdown, and must not start a thread then.
     if (records.length <= INLINE_BYTES_MAX || this.#isClosed) return encodeRecords(records, encoding)
-    return await this.run<EncodedChunk>('encodeChunk', { records, encoding }, [records.buffer])
+    return await this.run(() => ({ task: { kind: 'encode', records, encoding } }))
   }
 
-  async run<Result = TaskOutcome>(
-    name: string,
-    task: ExportTask | InstallTask | DestroyTask | EncodeTask,
-    transferList: readonly object[],
-  ): Promise<Result> {
+  /** Calls `prepare` once for each attempt. Rejects if the database cannot be opened, or if the worker dies. */
+  async run<Result>(prepare: () => Attempt): Promise<Result> {
     try {
-      if (this.#pool === undefined || this.#pool.broken) this.#pool = new WorkerPool()
-      return await this.track(this.#pool.run<Result>(name, task, transferList))
+      return await this.track(this.#run<Result>(prepare))
     } catch (error) {
-      // Tasks return their failures as values, so a rejection means that the worker died.
       throw engineError(error, 'run a snapshot worker')
     }
+  }
+
+  async #run<Result>(prepare: () => Attempt): Promise<Result> {
+    const first = prepare()
+    try {
+      if (this.#pool === undefined || this.#pool.broken) this.#pool = new WorkerPool()
+      const result = await this.#pool.run<Result>(first)
+      this.#isFallingBack = false
+      return result
+    } catch (error) {
+      if (first.hasBegun?.() === true) throw error
+      if (!this.#isFallingBack)
+        this.#logger?.log(
+          'warn',
+          `snapshot tasks run on the main thread, because a worker cannot: ${errorMessage(error)}`,
+        )
+      this.#isFallingBack = true
+    } finally {
+      first.end?.()
+    }
+    const second = prepare()
+    return (await runTask(second.task).finally(second.end)) as Result
   }
 
   /** Makes `close` wait for the task. */

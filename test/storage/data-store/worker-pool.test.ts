@@ -13,7 +13,7 @@ test('the pool does not retain the results of finished tasks', async (t) => {
   packer.add('key', Buffer.from('value'), 1, undefined)
   const records = packer.finish()
   const encode = async (): Promise<WeakRef<EncodedChunk>> => {
-    const chunk = await pool.run<EncodedChunk>('encodeChunk', { records, encoding: 'binary' }, [])
+    const chunk = await pool.run<EncodedChunk>({ task: { kind: 'encode', records, encoding: 'binary' } })
     assert.deepEqual(await decodeBlock(chunk.bytes), records)
     return new WeakRef(chunk)
   }

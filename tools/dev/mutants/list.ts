@@ -17,6 +17,7 @@ import { EXTENDED_MUTANTS } from './extended-mutants.ts'
 import { FORMAT_MUTANTS } from './format-mutants.ts'
 import { GROWTH_MUTANTS } from './growth-mutants.ts'
 import { INGEST_MUTANTS } from './ingest-mutants.ts'
+import { INSTALLATION_MUTANTS } from './installation-mutants.ts'
 import { KEY_VERSION_MUTANTS } from './key-version-mutants.ts'
 import { LIFETIME_MUTANTS } from './lifetime-mutants.ts'
 import { LIVENESS_MUTANTS } from './liveness-mutants.ts'
@@ -71,6 +72,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...TRANSACTION_MUTANTS,
   ...SNAPSHOT_MUTANTS,
   ...BULK_MUTANTS,
+  ...INSTALLATION_MUTANTS,
   ...INGEST_MUTANTS,
   ...EXECUTOR_MUTANTS,
   ...MEMORY_MUTANTS,

@@ -52,6 +52,7 @@ export type Area =
   | 'bench cleanup'
   | 'rebuild'
   | 'ingest'
+  | 'installation'
   | 'backup'
   | 'backup-writers'
   | 'resume'
@@ -165,6 +166,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/transfer/bulk.slow.test.ts',
     'test/process/backup-bulk.test.ts',
   ],
+  installation: ['test/storage/data-store/worker-fallback.test.ts'],
   ingest: ['test/machine/ingest.test.ts', 'test/storage/data-store/sorted-runs.test.ts', 'test/store/ingest.test.ts'],
   transfer: [
     'test/transfer/parts.test.ts',

@@ -1,5 +1,7 @@
 /** Serves the console's static files. They contain no cluster data, so they need no token. */
 
+import { errorMessage } from '../../../base/index.ts'
+import { requireOwnFiles } from '../../../installation/index.ts'
 import { rejection } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import type { Handler, ParameterDefinition, RouteDefinition } from '../../openapi/route-definition.ts'
@@ -76,14 +78,26 @@ export function consoleRoutes(): RouteDefinition[] {
   ]
 }
 
+async function readFiles(): Promise<Files> {
+  const files = await consoleFiles().catch(() => undefined)
+  try {
+    requireOwnFiles()
+  } catch (error) {
+    const hint = 'Use the console of another store until then.'
+    throw rejection('UNAVAILABLE', `the console cannot be loaded: ${errorMessage(error)}`, hint)
+  }
+  if (files === undefined) throw rejection('ROUTE_NOT_FOUND', 'this build has no console', 'Run npm run build.')
+  return files
+}
+
 /** Handlers for the page, its assets and the redirect. They share one file cache. */
 export function consoleHandlers(): { readonly page: Handler; readonly file: Handler; readonly aside: Handler } {
   let reading: Promise<Files> | undefined
   const files = (): Promise<Files> => {
-    reading ??= consoleFiles().catch(() => {
-      // The console is not built yet, so retry on the next request.
+    reading ??= readFiles().catch((error: unknown) => {
+      // The console may still be built, so retry on the next request.
       reading = undefined
-      throw rejection('ROUTE_NOT_FOUND', 'this build has no console', 'Run npm run build.')
+      throw error
     })
     return reading
   }

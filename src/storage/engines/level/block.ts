@@ -15,7 +15,9 @@
  * An entry has three varints (shared key length, unshared key length, value length), the unshared key bytes and the
  * value. A block ends with its 4-byte restart offsets and their count, so a block of zeros has no entries.
  */
+
 import { crc32c, masked } from './crc32c.ts'
+import { loadSnappy } from './load-binding.ts'
 import { VarintReader } from './varint-reader.ts'
 
 export const FOOTER_BYTES = 48
@@ -92,7 +94,7 @@ export async function contentOf(
   const type = bytes[at + length]
   if (type !== SNAPPY) return type === UNCOMPRESSED ? stored : undefined
   // Outside the `try`, because a missing package must not look like corruption.
-  const { uncompress } = await import('./snappy.ts')
+  const { uncompress } = await loadSnappy()
   try {
     return uncompress(stored, EXPANSION_MAX * length)
   } catch {

@@ -2,6 +2,7 @@
 
 export { KernelLock } from './kernel-lock.ts'
 export { LevelKvStore, type LevelOptions } from './level-kv-store.ts'
+export { loadSnappy } from './load-binding.ts'
 export { Reopener } from './reopener.ts'
 export { deleteInformationLogs, drainIfShort, makeRoom } from './startup-room.ts'
 export { TableExpansion } from './table-expansion.ts'

@@ -152,6 +152,8 @@ export class LevelKvStore implements KvStore {
           multithreading: true,
           // A worker that created the database would delete the tables of one that has lost its CURRENT file.
           createIfMissing: options.link === undefined,
+          // Sharing ignores this. It keeps a worker that has loaded a second copy of the addon from opening the files too.
+          errorIfExists: options.link !== undefined,
           cacheSize: options.cacheBytes,
           writeBufferSize: options.writeBufferBytes,
           maxFileSize: options.tableBytes ?? tableBytesFor(),

@@ -1,10 +1,14 @@
 import type { ClassicLevel } from 'classic-level'
 import { errorMessage } from '../../../base/index.ts'
+import { lazily } from '../../../installation/index.ts'
+
+const loadBinding = lazily(() => import('./binding.ts'))
+export const loadSnappy = lazily(() => import('./snappy.ts'))
 
 /** Loads LevelDB's native addon on first use, so that a bundle without the addon can still import the package. */
 export async function loadClassicLevel(): Promise<typeof ClassicLevel> {
   try {
-    return (await import('./binding.ts')).ClassicLevel
+    return (await loadBinding()).ClassicLevel
   } catch (cause) {
     const [reason] = errorMessage(cause).split('\n')
     throw new Error(

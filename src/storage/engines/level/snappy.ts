@@ -1,2 +1,2 @@
-/** Loaded at the first compressed block. It has its own file for the same reason as `binding.ts`. */
+/** The target of `loadSnappy`. It has its own file for the same reason as `binding.ts`. */
 export { uncompress } from 'snappyjs'

@@ -41,9 +41,13 @@ type Command = { readonly command: keyof Suspendable }
 
 type Response = { readonly result: unknown } | { readonly code: DataStoreErrorCode; readonly message: string }
 
+const ABANDONED: Response = { code: 'CANCELLED', message: 'the task of the snapshot worker was abandoned' }
+
 /** The main thread's end. */
 export class LinkServer implements Suspendable {
   readonly link: WorkerLink
+  /** Whether the task has opened the database. It neither reads nor writes before that. */
+  isAttached = false
   readonly #coordinator: LocalCoordinator
   readonly #port: MessagePort
   #preImages: PreImages | undefined
@@ -94,9 +98,11 @@ export class LinkServer implements Suspendable {
   }
 
   #receive(message: Request | Notice): void {
+    // A closed port still delivers the messages that it has received.
+    if (this.#isClosed) return
     if (message.kind === 'written') this.#endTurn?.()
     else if (message.kind === 'release') this.#preImages?.release()
-    else if (message.kind === 'attached') this.#coordinator.workerHandles.add(this)
+    else if (message.kind === 'attached') this.#attach()
     else if (message.kind === 'suspended') this.#onSuspended?.()
     else
       this.#serve(message).then(
@@ -106,6 +112,11 @@ export class LinkServer implements Suspendable {
           this.#port.postMessage({ code, message: text } satisfies Response)
         },
       )
+  }
+
+  #attach(): void {
+    this.isAttached = true
+    this.#coordinator.workerHandles.add(this)
   }
 
   async #serve(request: Request): Promise<unknown> {
@@ -151,12 +162,18 @@ export class RemoteCoordinator implements Coordinator {
   readonly #commands = new Lanes(1)
   #handle: Suspendable | undefined
   #onResponse: ((response: Response) => void) | undefined
+  #isClosed = false
 
   constructor(link: WorkerLink) {
     this.#link = link
     link.port.on('message', (message: Response | Command) => {
       if ('command' in message) void this.#commands.run(() => this.#obey(message))
       else this.#onResponse?.(message)
+    })
+    // The main thread has abandoned the task, which must still close its handle.
+    link.port.on('close', () => {
+      this.#isClosed = true
+      this.#onResponse?.(ABANDONED)
     })
   }
 
@@ -232,7 +249,8 @@ export class RemoteCoordinator implements Coordinator {
         if ('code' in response) reject(new DataStoreError(response.code, response.message))
         else resolve(response.result as Result)
       }
-      this.#link.port.postMessage(request)
+      if (this.#isClosed) this.#onResponse(ABANDONED)
+      else this.#link.port.postMessage(request)
     })
   }
 }
