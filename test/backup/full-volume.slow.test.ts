@@ -82,6 +82,14 @@ test('a backup that runs out of space', async (t) => {
     assert.match(complete.stderr, /^warning: /)
   })
 
+  await t.test('stops short of the last free space, which a store on the same disk needs', async (t) => {
+    const folder = smallVolume(t)
+    if (folder === undefined) return
+    fill(folder, BACKUP_BYTES + 24_000)
+    assert.match((await backup(folder)).stderr, /^error: DISK_FULL/)
+    assert.deepEqual(readdirSync(folder), ['filler'])
+  })
+
   await t.test('deletes an unfinished base', async (t) => {
     const folder = smallVolume(t)
     if (folder === undefined) return

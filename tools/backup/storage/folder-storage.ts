@@ -7,6 +7,9 @@ import { openFile } from '../../../src/storage/files/index.ts'
 import { fileError } from '../../cli/index.ts'
 import { isSameContent, type Storage, StorageError, type StoredFile, type Upload } from './storage.ts'
 
+/** A store on the same disk stops if a write to its log fails, so uploads leave this share of its reserve free. */
+const SPARED_SHARE = 0.25
+
 export class FolderStorage implements Storage {
   readonly location: string
   readonly name: string
@@ -85,9 +88,16 @@ export class FolderStorage implements Storage {
   async upload(name: string): Promise<Upload> {
     // Use a new inode, because a stalled process may still have the old one open.
     await this.remove(name)
+    // Some file systems always report no free space.
+    const isMeasured = (await bytesAbove(this.location, 0)) > 0
     const handle = await this.#writing(name, (file) => openFile(file, 'wx'))
     return {
-      append: (bytes) => this.#writing(name, () => handle.appendFile(bytes)),
+      append: (bytes) =>
+        this.#writing(name, async () => {
+          if (isMeasured && (await bytesAbove(this.location, SPARED_SHARE)) < bytes.length)
+            throw Object.assign(new Error('the volume is nearly full'), { code: 'ENOSPC', syscall: 'write' })
+          await handle.appendFile(bytes)
+        }),
       finish: () =>
         this.#writing(name, async () => {
           await handle.sync()
@@ -118,10 +128,7 @@ export class FolderStorage implements Storage {
   }
 
   async isNearlyFull(): Promise<boolean> {
-    // Loaded on demand, because most commands do not need the storage layer.
-    const { DISK_LIMITS_DEFAULT, diskSpaceOf, reserveBytes } = await import('../../../src/storage/index.ts')
-    const space = await diskSpaceOf(this.location)
-    return space !== undefined && space.availableBytes < reserveBytes(DISK_LIMITS_DEFAULT, space.capacityBytes)
+    return (await bytesAbove(this.location, 1)) < 0
   }
 
   #reading<Result>(name: string, work: (file: string) => Promise<Result>): Promise<Result | undefined> {
@@ -138,6 +145,15 @@ export class FolderStorage implements Storage {
       throw storageError('written', file, error)
     })
   }
+}
+
+/** Returns the free space beyond a share of a store's default reserve, or infinity if it is unknown. */
+async function bytesAbove(folder: string, reserveShare: number): Promise<number> {
+  // Loaded on demand, because most commands do not need the storage layer.
+  const { DISK_LIMITS_DEFAULT, diskSpaceOf, reserveBytes } = await import('../../../src/storage/index.ts')
+  const space = await diskSpaceOf(folder)
+  if (space === undefined) return Number.POSITIVE_INFINITY
+  return space.availableBytes - reserveShare * reserveBytes(DISK_LIMITS_DEFAULT, space.capacityBytes)
 }
 
 function storageError(action: 'read' | 'written', file: string, error: unknown): unknown {
