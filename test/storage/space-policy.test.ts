@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import fc from 'fast-check'
 import type { DiskStats } from '../../src/base/index.ts'
 import { MemoryDisk, MemoryKvStore } from '../../src/storage/engines/memory/index.ts'
+import { assessDisk, UNKNOWN_DISK } from '../../src/storage/index.ts'
 import { ChecksummedKvStore } from '../../src/storage/integrity/checksummed-kv-store.ts'
 import { engineKey, engineRange, LEDGER_RANGE } from '../../src/storage/layout.ts'
 import { RangeLedger } from '../../src/storage/space/range-ledger.ts'
@@ -67,6 +68,14 @@ test('a range counts as garbage from three times its live records, until it is c
   assert.deepEqual([await garbageMiB(30), await garbageMiB(29)], [20, 0])
   ledger.beginCompaction(ALL)()
   assert.equal(await garbageMiB(30), 0)
+})
+
+test('a reserve of 0 also disables the check of the pending compaction', () => {
+  const space = { capacityBytes: 100 * MiB, availableBytes: 10 * MiB }
+  const stateWith = (bytes: number) =>
+    assessDisk(space, { reserve: { bytes }, warnAt: [] }, UNKNOWN_DISK, { compactingBytes: 0, pendingBytes: 20 * MiB })
+      .state
+  assert.deepEqual([stateWith(MiB), stateWith(0)], ['exhausted', 'ample'])
 })
 
 test('neighbours share a compaction, and the ranges with the most garbage come first', () => {

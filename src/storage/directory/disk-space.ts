@@ -72,6 +72,8 @@ function diskThresholds(
   reserve: number,
   { compactingBytes, pendingBytes }: CompactionSpace,
 ): { readonly full: number; readonly exhausted: number } {
+  // A store without a reserve rejects nothing.
+  if (reserve === 0) return { full: 0, exhausted: 0 }
   const exhausted = Math.max(reserve / 2, pendingBytes + PENDING_MARGIN.exhausted * reserve)
   // A requested compaction may borrow from the first half of the reserve.
   const full = Math.max(reserve - compactingBytes, pendingBytes + PENDING_MARGIN.full * reserve, exhausted)
