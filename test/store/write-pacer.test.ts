@@ -81,6 +81,17 @@ test('a write is paced only if the backlog is long and a view covers its shard',
     assert.deepEqual(waits, [false, false, true])
   }))
 
+test('a range delete is charged for the keys that it has deleted', () =>
+  TestCluster.with(ONE_SHARD, async (cluster) => {
+    const { leader } = await shardOf(cluster)
+    await overwrite(cluster, 500)
+    slowDown(leader)
+    const seconds: number[] = []
+    for (const prefix of ['empty/', 'heavy/', 'empty/', 'empty/'])
+      seconds.push(Math.round((await durationOf(() => cluster.client.deleteRange({ prefix }))) / 1_000))
+    assert.deepEqual(seconds, [0, 0, 2, 0])
+  }))
+
 test('pacing outlasts the end of a flush, but not the view or the leadership', () =>
   TestCluster.with(ONE_SHARD, async (cluster) => {
     const { shard, leader, follower } = await shardOf(cluster)

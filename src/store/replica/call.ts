@@ -58,7 +58,7 @@ interface Charge {
 
 export interface AdmissionObserver {
   onProposed(call: Call, index: number): void
-  onResponse(call: Call): void
+  onResponse(call: Call, reply: Reply): void
   /** Called before a write waits for another transaction, so that it does not keep other writes out of the log. */
   release(call: Call): void
 }
@@ -80,7 +80,7 @@ export class LocalCall extends CallState implements Call {
   }
 
   respond(reply: Reply): void {
-    this.observer?.onResponse(this)
+    this.observer?.onResponse(this, reply)
     this.onReply?.(reply)
     this.#done(withinLimits(reply))
   }
@@ -111,7 +111,7 @@ export class RemoteCall extends CallState implements Call {
   }
 
   respond(reply: Reply): void {
-    this.observer?.onResponse(this)
+    this.observer?.onResponse(this, reply)
     this.onReply?.(reply)
     this.#incoming.reply(encodeReply(withinBacklog(withinLimits(reply), this.#incoming, this.#memory)))
   }

@@ -19,7 +19,7 @@ import {
   trafficClassOf,
 } from '../../base/index.ts'
 import { isCleanup, transactionStepOf } from '../../machine/index.ts'
-import type { ErrorValue, Request } from '../../protocol/index.ts'
+import type { ErrorValue, Reply, Request } from '../../protocol/index.ts'
 import type { DataKey } from '../../storage/index.ts'
 import { type AdmissionObserver, type Call, respondWithError, type Usage } from '../replica/call.ts'
 import { deadlinePassed, deferredForMemory, draining } from '../replica/errors.ts'
@@ -159,11 +159,20 @@ export class Admission implements AdmissionObserver {
     call.charge = undefined
   }
 
-  onResponse(call: Call): void {
+  onResponse(call: Call, reply: Reply): void {
+    if (reply.kind === 'write' && (reply.result.kind === 'delete-range' || reply.result.kind === 'range-deleted'))
+      this.#chargeRangeDelete(call, reply.result.deleted)
     call.observer = undefined
     this.release(call)
     this.#options.memory.calls.usedBytes -= memoryOf(call)
     this.#options.hooks.responded(call)
+  }
+
+  #chargeRangeDelete({ request }: Call, keys: number): void {
+    if (request.kind !== 'write') return
+    const replica = this.#options.replicas.get(request.shard)
+    if (replica !== undefined && this.#pacer.paces(replica))
+      this.#pacer.charge({ replica, tenant: request.tokenName, command: request.command }, keys)
   }
 
   /** Called at the end of each turn, before the reads are dispatched. */

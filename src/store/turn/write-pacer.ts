@@ -14,7 +14,7 @@
  */
 import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'
 import { type Clock, FLOW, fnv1a, type Timer } from '../../base/index.ts'
-import { commandKeys } from '../../machine/index.ts'
+import { commandKeys, isRangeDelete } from '../../machine/index.ts'
 import type { DataStore } from '../../storage/index.ts'
 import type { Replica } from '../replica/replica.ts'
 
@@ -84,18 +84,26 @@ export class WritePacer<Write extends PacedWrite> {
   /** Returns whether the write may start now. Otherwise it waits for `start`, unless it is removed. */
   admit(write: Write): boolean {
     const keys = commandKeys(write.command)
-    const name = flowName(write, keys)
-    const flow = this.#flows.get(name) ?? { debtKeys: 0, waiting: new Map() }
-    this.#flows.set(name, flow)
-    const nowMs = this.#clock.nowMs()
-    if (this.#timer === undefined) this.#arm(nowMs)
-    if (flow.waiting.size === 0 && flow.debtKeys * this.#msPerKeyOfFlow(nowMs) <= BURST_MS) {
+    const flow = this.#flow(flowName(write, keys))
+    if (flow.waiting.size === 0 && flow.debtKeys * this.#msPerKeyOfFlow(this.#clock.nowMs()) <= BURST_MS) {
       flow.debtKeys += keys.length
       return true
     }
     flow.waiting.set(write, keys.length)
     this.#flowOf.set(write, flow)
     return false
+  }
+
+  /** Adds the keys of a range delete, which are known only once it has been applied. */
+  charge(write: PacedWrite, keys: number): void {
+    this.#flow(flowName(write, [])).debtKeys += keys
+  }
+
+  #flow(name: string): Flow<Write> {
+    const flow = this.#flows.get(name) ?? { debtKeys: 0, waiting: new Map() }
+    this.#flows.set(name, flow)
+    if (this.#timer === undefined) this.#arm(this.#clock.nowMs())
+    return flow
   }
 
   /** Does nothing if the write is not waiting. */
@@ -151,7 +159,8 @@ export class WritePacer<Write extends PacedWrite> {
 }
 
 /** Callers without a token cannot be told apart, so batches are divided by their size, and single writes by their key. */
-function flowName({ replica, tenant = '' }: PacedWrite, keys: readonly string[]): string {
+function flowName({ replica, tenant = '', command }: PacedWrite, keys: readonly string[]): string {
+  if (isRangeDelete(command)) return `${replica.group} range ${tenant}`
   const kind =
     keys.length > 1
       ? `size ${Math.floor(Math.log10(keys.length))}`

@@ -22,8 +22,8 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     id: 'pace all writes to a shard in one flow',
     area: 'admission',
     file: 'src/store/turn/write-pacer.ts',
-    before: 'const name = flowName(write, keys)',
-    after: 'const name = flowName(write, [])',
+    before: 'flowName(write, keys)',
+    after: 'flowName(write, [])',
     breaks: 'a light writer does not wait behind a heavy one',
   },
   {
