@@ -373,7 +373,8 @@ export class PinnedViews {
         // The data store determines which replicas own these records now.
         if (error.code === 'DAMAGED') for (const span of view.spans) data.examine(span)
         this.#forceRelease(view, error.message)
-        respondWithError(call, snapshotLost(store.id, error.message))
+        // If the view was released during the read, that reason explains more.
+        respondWithError(call, snapshotLost(store.id, this.#reasons.get(view.id) ?? error.message))
       },
     )
   }
