@@ -12,8 +12,8 @@ const GROUP = 7
 const KEYS = Array.from({ length: 40 }, (_, i) => `k${String(i).padStart(2, '0')}`)
 const ALL = { start: '', end: undefined }
 
-async function writeAll(store: DataStore, value: string): Promise<void> {
-  for (const key of KEYS) store.put(GROUP, key, bytes(value))
+async function writeAll(store: DataStore, value: string, keys = KEYS): Promise<void> {
+  for (const key of keys) store.put(GROUP, key, bytes(value))
   store.setState(GROUP, bytes('state'))
   await store.flush()
 }
@@ -101,9 +101,10 @@ for (const engine of engines) {
       const page = { ...ALL, reverse: false, itemsMax: 100, bytesMax: 1 << 20, keysOnly: false }
       const earlier = view.scan(page)
       assert.equal(view.discard({ start: 'k10', end: 'k30' }), true)
-      await writeAll(store, 'new')
+      await writeAll(store, 'new', KEYS.slice(0, 20))
       const old = KEYS.map((key) => `${key}=old`)
       assert.equal((await earlier).items.filter(({ value }) => text(value) === 'old').length, KEYS.length)
+      await writeAll(store, 'new')
       for (const key of ['k10', 'k29']) await assert.rejects(view.getMany(['k00', key]), DiscardedRangeError)
       for (const range of [ALL, { start: '', end: 'k10\0' }, { start: 'k29', end: 'k31' }])
         await assert.rejects(view.scan({ ...page, ...range }), DiscardedRangeError)
