@@ -183,6 +183,17 @@ test('an application keeps its store, and loads no part of the new build', async
   assert.deepEqual(JSON.parse(stdout), ['ran', 'UNAVAILABLE', 'NO_LEADER'])
 })
 
+test('a worker that exits as it starts, without an error, fails its task', async (t) => {
+  const directory = installed(t, ROOT)
+  writeFileSync(path.join(directory, 'dist/src/storage/snapshot/worker.js'), 'process.exit()')
+  const script = `import { checkSnapshotWorkers } from './dist/src/storage/index.js'
+    const alive = setInterval(() => {}, 1000)
+    console.log(await checkSnapshotWorkers().finally(() => clearInterval(alive)))`
+  const words = ['--input-type=module', '-e', script]
+  const { stdout } = await promisify(execFile)(process.execPath, words, { cwd: directory, timeout: WAIT_MS })
+  assert.match(stdout, /exited/)
+})
+
 test('the machine process loads no module for a store of another build', async (t) => {
   const directory = installed(t, ROOT)
   const [module, trace] = [path.join(directory, 'machine.mjs'), path.join(directory, 'loaded')]

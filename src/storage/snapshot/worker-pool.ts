@@ -51,10 +51,17 @@ export class WorkerPool {
       atomics: 'disabled',
     })
     // If a thread dies outside a task, such as at start-up, Piscina leaves the tasks queued. Those of other threads go on.
-    pool.on('error', (error: unknown) => {
+    const abandon = (error: unknown): void => {
       this.#broken = true
       for (const [reject, { hasBegun }] of this.#unfinished) if (hasBegun?.() !== true) reject(error)
-    })
+    }
+    pool.on('error', abandon)
+    // A thread may also exit without an error. If there is one, it follows this event.
+    pool.on('workerDestroy', () =>
+      queueMicrotask(() => {
+        if (pool.threads.length === 0 && pool.queueSize > 0) abandon(new Error('the thread exited as it started'))
+      }),
+    )
     return pool
   }
 
