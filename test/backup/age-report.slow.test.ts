@@ -1,6 +1,7 @@
 /** `flotilla backup --report`, and the status that it yields. */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
+import path from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { BACKUP_STATUS_TTL_SECONDS } from '../../src/base/index.ts'
 import type { StatusDocument } from '../../src/gateway/documents/index.ts'
@@ -50,6 +51,16 @@ test('a nightly backup writes to the cluster only with --report, and is overdue 
   assert.deepEqual(await status(), { hours: [37], isStale: true })
   assertExit(await backup('--report 1d'), 0)
   assert.deepEqual(await status(), { hours: [0], isStale: false })
+})
+
+test('all spellings of a folder share one report', async (t) => {
+  const { source, folder, status } = await setUp(t)
+  for (const location of [folder, `${folder}/`, `${folder}/./`, path.relative('.', folder)])
+    assertExit(await run(['-e', source.url, 'backup', location, '--report', '1d']), 0)
+  assert.deepEqual(await status(), { hours: [0], isStale: false })
+  const keys: string[] = []
+  for await (const { key } of source.client.scan({ prefix: 'flotilla/' })) keys.push(Buffer.from(key).toString())
+  assert.deepEqual(keys, [statusKey(`scheduled\0${folder}`)])
 })
 
 test('a schedule that has never succeeded is overdue, even if its location is unusable', async (t) => {

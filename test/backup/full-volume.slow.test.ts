@@ -6,7 +6,7 @@ import { mkdtempSync, readdirSync, rmSync, statfsSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os'
 import { type TestContext, test } from 'node:test'
 import { EXIT } from '../../tools/cli/index.ts'
-import { run } from '../tools/run.ts'
+import { type Ran, type RunOptions, run } from '../tools/run.ts'
 import { startFlotilla, temporaryFolder } from '../transfer/databases.ts'
 import { startProxy } from '../transfer/intercepting-proxy.ts'
 import { assertExit } from '../transfer/target.ts'
@@ -15,13 +15,13 @@ const BACKUP_BYTES = 300_000
 const LOST = { problem: { status: 410, code: 'SNAPSHOT_LOST' } }
 
 /** Returns a volume with room for three backups, or skips the test. */
-function smallVolume(t: TestContext): string | undefined {
+function smallVolume(t: TestContext, size = '1m'): string | undefined {
   const folder = mkdtempSync(`${tmpdir()}/flotilla-volume-`)
   t.after(() => {
     spawnSync('umount', [folder])
     rmSync(folder, { recursive: true })
   })
-  if (spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'tmpfs', folder]).status === 0) return folder
+  if (spawnSync('mount', ['-t', 'tmpfs', '-o', `size=${size}`, 'tmpfs', folder]).status === 0) return folder
   t.skip('this user may not mount a tmpfs, so no disk can be filled')
   return undefined
 }
@@ -30,6 +30,43 @@ function fill(folder: string, leftBytes = 0): void {
   const { bavail, bsize } = statfsSync(folder)
   writeFileSync(`${folder}/filler`, Buffer.alloc(bavail * bsize - leftBytes))
 }
+
+async function assertNothingDeleted(folder: string, backup: () => Promise<Ran>): Promise<string> {
+  const before = readdirSync(folder)
+  const { stderr } = await backup()
+  assert.match(stderr, /^error: DISK_FULL/)
+  assert.doesNotMatch(stderr, /--keep/)
+  assert.deepEqual(readdirSync(folder), before)
+  return stderr
+}
+
+test("backups leave a floor of free space on a store's disk", async (t) => {
+  const volume = smallVolume(t, '40m')
+  if (volume === undefined) return
+  await t.test('in segments, and delete nothing if that cannot reach it', async (t) => {
+    const source = await startFlotilla(t, { 'store.dir': `${volume}/store` })
+    await source.put('key', 'value')
+    const folder = `${volume}/backups`
+    const backup = (flags: readonly string[] = [], options: RunOptions = {}) =>
+      run(['-e', source.url, 'backup', folder, ...flags], options)
+    const logUntilFirstPoint = (): Promise<Ran> => {
+      let stop = (): void => {}
+      return backup(['--continuous'], {
+        onSignal: (handler) => {
+          stop = () => handler('SIGINT')
+        },
+        onOutput: (text) => text.includes('"sequence"') && stop(),
+      })
+    }
+    for (let round = 0; round < 3; round++) assertExit(await backup(), 0)
+    assertExit(await logUntilFirstPoint(), EXIT.interrupted)
+    await source.client.put('key', randomBytes(BACKUP_BYTES))
+    fill(volume, 2 ** 20 + BACKUP_BYTES / 2)
+    const floor = /leaves 1(\.0)? ?MiB free/
+    assert.match((await logUntilFirstPoint()).stderr, floor)
+    assert.match(await assertNothingDeleted(folder, () => backup(['--keep', '1'])), floor)
+  })
+})
 
 test('a backup that runs out of space', async (t) => {
   const source = await startFlotilla(t)
@@ -42,11 +79,12 @@ test('a backup that runs out of space', async (t) => {
     if (folder === undefined) return
     for (let round = 0; round < 3; round++) assertExit(await backup(folder, ['--keep', '7']), 0)
     const before = readdirSync(folder)
-    const failed = await backup(folder, ['--keep', '7'])
+    const failed = await backup(folder, ['--keep', '7', '--adopt', 'former'])
     assertExit(failed, EXIT.failed)
     assert.deepEqual(readdirSync(folder), before)
     for (const text of ['DISK_FULL', ...before]) assert.ok(failed.stderr.includes(text), failed.stderr)
     const suggested = /try: flotilla (backup .*?) {4}/.exec(failed.stderr)?.[1] ?? ''
+    assert.match(suggested, / --adopt former --keep 2\b/)
     assert.equal(JSON.parse((await run(suggested.split(' '))).stdout).removed, 2)
     assertExit(await backup(folder), 0)
     fill(folder)
@@ -82,12 +120,30 @@ test('a backup that runs out of space', async (t) => {
     assert.match(complete.stderr, /^warning: /)
   })
 
-  await t.test('stops short of the last free space, which a store on the same disk needs', async (t) => {
+  await t.test('may use the last free space of a volume without a store', async (t) => {
     const folder = smallVolume(t)
     if (folder === undefined) return
     fill(folder, BACKUP_BYTES + 24_000)
-    assert.match((await backup(folder)).stderr, /^error: DISK_FULL/)
-    assert.deepEqual(readdirSync(folder), ['filler'])
+    assertExit(await backup(folder), 0)
+  })
+
+  await t.test('keeps older backups whose shared files would stay', async (t) => {
+    const folder = smallVolume(t)
+    if (folder === undefined) return
+    for (let round = 0; round < 3; round++) assertExit(await backup(folder, ['--incremental']), 0)
+    fill(folder, BACKUP_BYTES / 2)
+    await assertNothingDeleted(folder, () => backup(folder, ['--keep', '1']))
+  })
+
+  await t.test('does not blame a nearly full volume for another failure', async (t) => {
+    const folder = smallVolume(t)
+    if (folder === undefined) return
+    for (let round = 0; round < 3; round++) assertExit(await backup(folder), 0)
+    fill(folder, 50_000)
+    const proxy = await startProxy(t, source, (url) => url.includes('/chunk') && 'deny')
+    const failed = await run(['-e', proxy.url, 'backup', folder, '--keep', '7'])
+    assert.match(failed.stderr, /^error: PERMISSION_DENIED/)
+    assert.doesNotMatch(failed.stderr, /volume|--keep/)
   })
 
   await t.test('deletes an unfinished base', async (t) => {

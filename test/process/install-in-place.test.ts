@@ -1,11 +1,14 @@
 /** A package is installed over running stores, which are restarted only afterwards. Their replicas must stay equal. */
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
+import { execFile, spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
 import { existsSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { after, type TestContext, test } from 'node:test'
 import { promisify } from 'node:util'
+import { readManifest } from '../../tools/backup/manifest.ts'
+import { FolderStorage } from '../../tools/backup/storage/folder-storage.ts'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { freePort } from '../../tools/dev/cluster/ports.ts'
@@ -14,6 +17,7 @@ import { buildAgain, install, installCopy } from '../support/installed-package.t
 import { ROOT } from '../support/places.ts'
 import { type ProcessCluster, withCluster } from '../support/process-cluster.ts'
 import { run } from '../tools/run.ts'
+import { startFlotilla, temporaryFolder } from '../transfer/databases.ts'
 
 const WAIT_MS = 90_000
 const SHARD = 2
@@ -205,4 +209,18 @@ test('the machine process loads no module for a store of another build', async (
       await assert.rejects(promisify(execFile)('sh', words), { code: 1, stdout: /"failed".*another build/ })
     }
   assert.equal(existsSync(trace), false)
+})
+
+test('a waiting backup schedule no longer needs the files of its package', async (t) => {
+  const [source, folder, directory] = [await startFlotilla(t), temporaryFolder(t), installed(t, ROOT)]
+  const words = ['-e', source.url, 'backup', folder]
+  const { version } = JSON.parse((await run(['version'])).stdout)
+  assert.equal((await run(words)).exitCode, 0)
+  const child = spawn(process.execPath, [path.join(directory, 'dist/tools/flotilla.js'), ...words, '--every', '10s'])
+  t.after(() => child.kill())
+  await once(child.stderr, 'data')
+  for (const name of ['dist', 'package.json']) rmSync(path.join(directory, name), { recursive: true })
+  const [output] = await Promise.race([once(child.stdout, 'data'), once(child, 'exit')])
+  assert.ok(Buffer.isBuffer(output), `the schedule exited with ${output}`)
+  assert.equal((await readManifest(new FolderStorage(JSON.parse(String(output)).backup))).version, version)
 })

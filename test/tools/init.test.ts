@@ -115,6 +115,8 @@ test('the commands for the other members name secrets and per-store values witho
   const cases = [
     ['--nats nats://u:hidden@127.0.0.1', '--nats NATS_SERVERS'],
     ['--set transport.servers=nats://hidden@127.0.0.1', 'transport.servers=TRANSPORT_SERVERS'],
+    ['--set transport.servers=["nats://u:hidden\\u0040127.0.0.1:1"]', 'transport.servers=TRANSPORT_SERVERS'],
+    ['--nats ["nats://u:hidden\\x40127.0.0.1"] --set transport.servers=nats://127.0.0.1', '--nats NATS_SERVERS'],
     ['--set transport.user=u --set transport.password=hidden', 'transport.password=TRANSPORT_PASSWORD'],
     [`--set transport.clusterKey=${'hidden'.repeat(6)}`, 'transport.clusterKey=TRANSPORT_CLUSTER_KEY'],
     ['--set transport.tls.cert=public --set transport.tls.key=hidden', 'transport.tls.key=TRANSPORT_TLS_KEY'],

@@ -1,4 +1,5 @@
 /** Writes the keys from which `status` learns the age of backups; see `src/base/backup-status.ts`. */
+import path from 'node:path'
 import { BACKUP_STATUS_PREFIX, BACKUP_STATUS_TTL_SECONDS, type BackupStatus } from '../../src/base/index.ts'
 import { CliError, EXIT, printable, type Session, write } from '../cli/index.ts'
 import { type Put, sendBatch, throwFirstFailure, writeBatch } from '../transfer/batches.ts'
@@ -28,14 +29,17 @@ export class AgeReport {
   readonly #session: Session
   readonly #folder: Storage
   readonly #intervalSeconds: number
+  readonly #location: string
   readonly #key: string
 
   constructor(session: Session, folder: Storage, intervalMs: number) {
     this.#session = session
     this.#folder = folder
     this.#intervalSeconds = intervalMs / 1000
+    // Each spelling of a path must yield the same key. An S3 location is normalised already.
+    this.#location = folder.isLocal ? path.resolve(folder.location) : folder.location
     // A continuous backup to the same folder has its own key.
-    this.#key = statusKey(`scheduled\0${folder.location}`)
+    this.#key = statusKey(`scheduled\0${this.#location}`)
   }
 
   /** Takes one backup, and reports its outcome. */
@@ -81,7 +85,7 @@ export class AgeReport {
   async #send(cluster: readonly string[], lagSeconds: number, durationSeconds: number): Promise<void> {
     const intervalSeconds = this.#intervalSeconds
     const staleAfterSeconds = Math.ceil(STALE_INTERVALS * intervalSeconds) + durationSeconds
-    const status = { location: this.#folder.location, intervalSeconds, lagSeconds, staleAfterSeconds, cluster }
+    const status = { location: this.#location, intervalSeconds, lagSeconds, staleAfterSeconds, cluster }
     await writeBatch(this.#session, [statusPut(this.#key, status)], false)
   }
 

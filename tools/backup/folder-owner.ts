@@ -23,12 +23,12 @@ type Claim = Pick<Manifest, 'takenAt' | 'cluster' | 'clusterName'>
 
 export class FolderOwner {
   readonly #repository: Storage
-  readonly #adopted: string | undefined
+  readonly adopted: string | undefined
 
   /** `adopted` is the former name of a renamed cluster. */
   constructor(repository: Storage, adopted?: string) {
     this.#repository = repository
-    this.#adopted = adopted
+    this.adopted = adopted
   }
 
   /** Returns the cluster, with the name to record. Rejects with PRECONDITION_FAILED if another name owns the repository. */
@@ -47,7 +47,7 @@ export class FolderOwner {
   /** Returns the name to record, or throws like `verify`. An older gateway reports none, which preserves the owner's. */
   admit(owner: string | undefined, name: string | undefined): string | undefined {
     if (owner === undefined || name === undefined) return name ?? owner
-    if ([name, STANDALONE, this.#adopted].includes(owner)) return name
+    if ([name, STANDALONE, this.adopted].includes(owner)) return name
     const message = `${this.#repository.location} holds the backups of cluster ${owner}, but this cluster is named ${name}`
     const hint = `give a copy of a cluster its own location; if the cluster was renamed, repeat the command once with --adopt ${shellWord(owner)}`
     throw new CliError(EXIT.precondition, 'PRECONDITION_FAILED', printable(message), [], printable(hint))

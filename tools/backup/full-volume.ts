@@ -2,21 +2,27 @@
  * What follows a backup that has filled its volume, once its own files are deleted.
  *
  * Retention normally runs after a successful backup, so a lower `--keep` could never make room. It is therefore also applied
- * to the existing backups, but only after the newest with keys has been verified. That leaves as many as `--keep` asks for.
- * If there is still no room, the error lists what remains.
+ * to the existing backups, but only if that can plausibly make the new one fit, and after the newest with keys has been
+ * verified. That leaves as many as `--keep` asks for. If there is still no room, the error lists what remains.
  */
+import { stat } from 'node:fs/promises'
 import { CliError, type Session, shellWord, shortBytes, write } from '../cli/index.ts'
+import { estimateBytes } from '../cli/shard-ranges.ts'
 import { readCatalog } from './catalog.ts'
-import { backupsIn, backupsOf } from './folders.ts'
+import { backupsIn, backupsOf, type Complete } from './folders.ts'
 import { Log } from './log/log.ts'
-import { bytesOf, isEmptyBackup } from './manifest.ts'
-import { prune } from './retention.ts'
+import { bytesOf, isEmptyBackup, type Manifest } from './manifest.ts'
+import { planRetention, prune } from './retention.ts'
 import { isStorageFull, type Storage } from './storage/storage.ts'
 import { verifyRepository } from './verify-repository.ts'
 
 const LISTED_MAX = 10
+/** The shards' sizes are rough, and an overestimate must not keep `--keep` from making room. */
+const ESTIMATE_SHARE = 0.5
+/** The unit of `Stats.blocks`. */
+const BLOCK_BYTES = 512
 
-/** A backup has failed on a full volume. On a store's own disk, the cause may be a lost snapshot or a stopped store. */
+/** A backup has lost its snapshot after it had nearly filled a store's disk. */
 export class VolumeFilled extends CliError {
   constructor({ exitCode, code, message, hint, reason }: CliError) {
     super(exitCode, code, message, [], hint, reason)
@@ -25,6 +31,55 @@ export class VolumeFilled extends CliError {
 
 export function isVolumeFull(error: unknown): error is CliError {
   return error instanceof VolumeFilled || isStorageFull(error)
+}
+
+/** Returns the highest `--keep` that plausibly makes room for the backup that has just failed, or 0 if none does. */
+export async function mostToKeep(
+  session: Session,
+  folder: Storage,
+  ids: readonly string[],
+  isIncremental: boolean,
+): Promise<number> {
+  const { volume, location } = folder
+  const shortfallBytes = volume?.takeShortfall() ?? 0
+  const own = await backupsOf(folder, ids)
+  const newest = own.at(-1)
+  if (newest === undefined) return 0
+  const space = await volume?.measure(location)
+  if (space === undefined) return own.length - 1
+  const expectedBytes = isIncremental ? 0 : await estimateBackup(session, newest.manifest)
+  const neededBytes = Math.max(1, shortfallBytes, expectedBytes - space.roomBytes)
+  const backups = await backupsIn(folder)
+  let [enough, tooMany] = [0, own.length]
+  while (tooMany - enough > 1) {
+    const keep = (enough + tooMany) >> 1
+    if ((await freedBy(planRetention(backups, newest, keep).removable)) >= neededBytes) enough = keep
+    else tooMany = keep
+  }
+  return enough
+}
+
+/** Returns a low estimate of the size of a full backup that compresses like an earlier one. */
+async function estimateBackup(session: Session, { files }: Manifest): Promise<number> {
+  const rawBytes = files.reduce((sum, file) => sum + (file.rawBytes ?? 0), 0)
+  const ratio = rawBytes === 0 ? 0 : Math.min(1, bytesOf(files) / rawBytes)
+  return ESTIMATE_SHARE * ratio * ((await estimateBytes(session)) ?? 0)
+}
+
+/** Returns the space that deleting these local backups frees. A shared file is freed only with its last link. */
+async function freedBy(backups: readonly Complete[]): Promise<number> {
+  const links = new Map<number, number>()
+  let bytes = 0
+  for (const { backup } of backups)
+    for (const name of await backup.list()) {
+      // A file that cannot be examined counts as freeing nothing.
+      const file = await stat(backup.at(name).location).catch(() => undefined)
+      if (file === undefined) continue
+      const count = (links.get(file.ino) ?? 0) + 1
+      links.set(file.ino, count)
+      if (count >= file.nlink) bytes += file.blocks * BLOCK_BYTES
+    }
+  return bytes
 }
 
 /** Deletes all but the newest `keep` backups of the cluster with these ids. Returns the number of deleted backups. */
@@ -44,17 +99,20 @@ export async function makeRoom(
   return 0
 }
 
-/** Adds advice to the error of a backup. `command` repeats it, without `--keep`. */
+/** Adds advice to the error of a backup. `keep` is the result of `mostToKeep`, and `command` repeats the backup. */
 export async function explainFullFolder(
   error: CliError,
   folder: Storage,
-  ids: readonly string[],
+  keep: number,
   command: string,
 ): Promise<CliError> {
-  const fewer = (await backupsOf(folder, ids)).length - 1
-  if (fewer < 1)
-    return await explain(error, folder, 'Enlarge the volume or use another; the last backup is never deleted')
-  const next = `${command} --keep ${fewer}    deletes the oldest backup to make room`
+  if (keep === 0)
+    return await explain(
+      error,
+      folder,
+      'Enlarge the volume or use another; deleting older backups would not free enough',
+    )
+  const next = `${command} --keep ${keep}    deletes older backups to make room`
   return await explain(error, folder, 'Enlarge the volume or lower --keep; a new backup needs room beside those kept', [
     next,
   ])

@@ -5,7 +5,7 @@
 
 import { CliError, EXIT } from '../cli/index.ts'
 import { sharesId } from '../transfer/identity.ts'
-import { backupsIn, type Complete, removeBackup } from './folders.ts'
+import { type Backups, backupsIn, type Complete, removeBackup } from './folders.ts'
 import { isEmptyBackup, type Manifest } from './manifest.ts'
 import type { Storage } from './storage/storage.ts'
 
@@ -17,11 +17,22 @@ export interface Pruned {
 
 /** Keeps `newest` and the `keep - 1` backups before it, and the full backups that these refer to. */
 export async function prune(folder: Storage, newest: Complete, keep: number): Promise<Pruned> {
-  const { finished, unreadable, unfinished } = await backupsIn(folder)
-  if (!finished.some(({ backup }) => backup.name === newest.backup.name))
+  const backups = await backupsIn(folder)
+  if (!backups.finished.some(({ backup }) => backup.name === newest.backup.name))
     throw new CliError(EXIT.failed, 'OPERATOR_CONFLICT', `another process has deleted ${newest.backup.location}`)
+  const { removable, foreign } = planRetention(backups, newest, keep)
+  for (const { backup } of removable) await removeBackup(backup)
+  return { removed: removable.length, foreign }
+}
+
+/** Returns the backups that `prune` deletes, in the order of deletion. */
+export function planRetention(
+  { finished, unreadable, unfinished }: Backups,
+  newest: Complete,
+  keep: number,
+): { readonly removable: readonly Complete[]; readonly foreign: readonly string[] } {
   // Abandoned backups were deleted before this one began, so another writer is active. It may need any backup as its base.
-  if (unfinished.length > 0) return { removed: 0, foreign: [] }
+  if (unfinished.length > 0) return { removable: [], foreign: [] }
   const earlier = finished.filter(({ manifest }) => (manifest.sequence ?? 0) < (newest.manifest.sequence ?? 0))
   const own = [newest]
   const foreign = unreadable.map(({ backup }) => backup.location)
@@ -39,9 +50,7 @@ export async function prune(folder: Storage, newest: Complete, keep: number): Pr
   const retainedFiles = finished.flatMap((each) => (expired.has(each) ? [] : each.manifest.files))
   const needed = new Set(retainedFiles.map(({ name }) => /^\.\.\/([^/]+)/.exec(name)?.[1]))
   // Newest first, so that an interruption leaves no incremental backup without its base.
-  const removed = [...expired].filter(({ backup }) => !needed.has(backup.name))
-  for (const { backup } of removed) await removeBackup(backup)
-  return { removed: removed.length, foreign }
+  return { removable: [...expired].filter(({ backup }) => !needed.has(backup.name)), foreign }
 }
 
 function isSameCluster({ cluster = [], revision }: Manifest, ids: readonly string[], newestRevision: number): boolean {

@@ -1,8 +1,7 @@
 /** One run of `flotilla backup`: it verifies the folder's owner, takes the lease, writes a backup and prunes the others. */
 import { type Session, write } from '../cli/index.ts'
-import { isSnapshotLost } from '../transfer/snapshot.ts'
 import type { Complete } from './folders.ts'
-import { explainFullFolder, isVolumeFull, makeRoom } from './full-volume.ts'
+import { explainFullFolder, isVolumeFull, makeRoom, mostToKeep } from './full-volume.ts'
 import type { Claimant } from './lease.ts'
 import { prune } from './retention.ts'
 import { type BackupOptions, backupCommand, leaseFolder, writeBackup } from './write-backup.ts'
@@ -23,16 +22,17 @@ export async function takeBackup(session: Session, options: RunOptions): Promise
   for (let removed = 0; ; ) {
     try {
       const taken = await writeAndPrune(session, options)
-      if (await folder.isNearlyFull()) {
+      if (await folder.volume?.isNearlyFull(folder.location)) {
         const advice = 'a store on the same disk may reject writes. Enlarge it, or lower --keep'
         await write(session.context.stderr, `warning: the volume of ${folder.location} is nearly full, so ${advice}\n`)
       }
       return { ...taken, removed: removed + taken.removed }
     } catch (error) {
       if (!isVolumeFull(error)) throw error
-      const mayHelp = keep !== undefined && removed === 0 && (error.code === 'DISK_FULL' || isSnapshotLost(error))
+      const keepMax = await mostToKeep(session, folder, ids, options.isIncremental)
+      const mayHelp = keep !== undefined && keep <= keepMax && removed === 0
       removed = mayHelp ? await makeRoom(session, folder, ids, keep) : 0
-      if (removed === 0) throw await explainFullFolder(error, folder, ids, backupCommand(options))
+      if (removed === 0) throw await explainFullFolder(error, folder, keepMax, backupCommand(options))
       const action = `deleted ${removed} backups beyond --keep ${keep}, and restarting the backup`
       await write(session.context.stderr, `warning: the volume is full; ${action}\n`)
     }

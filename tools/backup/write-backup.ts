@@ -26,6 +26,8 @@ import { Restarts } from './restarts.ts'
 import { ignoreFull, isStorageFull, type Storage, StorageError } from './storage/storage.ts'
 
 const FOLDER_LEASE = 'backup-lease.json'
+/** Read at the start, because another release may be installed later. */
+const VERSION = programVersion()
 
 export interface BackupOptions extends CopyOptions {
   readonly folder: Storage
@@ -94,11 +96,13 @@ async function giveUp(
   error: unknown,
 ): Promise<unknown> {
   if (!(error instanceof CliError) || error.code === 'OPERATOR_CONFLICT') return error
-  const isFull = isStorageFull(error) || (await options.folder.isNearlyFull())
+  const { volume, location } = options.folder
+  const isFull = isStorageFull(error) || (await volume?.isNearlyFull(location)) === true
   if (!isFull && !isSnapshotLost(error) && options.isFresh !== true) return withResumeCommand(error, options)
   // The next backup deletes whatever remains.
   await discard(session, place).catch(ignoreOperational)
-  return isFull && error.exitCode !== EXIT.interrupted ? new VolumeFilled(error) : error
+  const isCause = isFull && isSnapshotLost(error) && (await volume?.measure(location))?.hasStore === true
+  return isCause ? new VolumeFilled(error) : error
 }
 
 async function discard(session: Session, { backup, lease, state }: BackupInProgress): Promise<void> {
@@ -234,7 +238,7 @@ async function complete(session: Session, place: BackupInProgress, options: Copy
   const { takenAt, snapshot, sequence, cluster, clusterName } = place.state
   const contents = await copySnapshot(session, place, options)
   const manifest = {
-    version: programVersion(),
+    version: VERSION,
     sequence,
     takenAt,
     revision: snapshot.revision,
@@ -279,7 +283,8 @@ function withResumeCommand(error: CliError, options: BackupOptions): CliError {
   return new CliError(error.exitCode, error.code, error.message, [next], error.hint)
 }
 
-export function backupCommand({ folder, format, isIncremental }: BackupOptions): string {
+export function backupCommand({ folder, format, isIncremental, owner }: BackupOptions): string {
+  const adopt = owner.adopted === undefined ? '' : ` --adopt ${shellWord(owner.adopted)}`
   const flags = `${isIncremental ? ' --incremental' : ''}${format === 'binary' ? ' --format binary' : ''}`
-  return `flotilla backup ${shellWord(folder.location)}${flags}`
+  return `flotilla backup ${shellWord(folder.location)}${flags}${adopt}`
 }

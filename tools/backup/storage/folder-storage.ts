@@ -5,23 +5,22 @@ import path from 'node:path'
 import { fileFailureCode } from '../../../src/base/index.ts'
 import { openFile } from '../../../src/storage/files/index.ts'
 import { fileError } from '../../cli/index.ts'
-import { isSameContent, type Storage, StorageError, type StoredFile, type Upload } from './storage.ts'
-
-/** A store on the same disk stops if a write to its log fails, so uploads leave this share of its reserve free. */
-const SPARED_SHARE = 0.25
+import { isSameContent, type Storage, StorageError, type StoredFile, type Upload, type Volume } from './storage.ts'
 
 export class FolderStorage implements Storage {
   readonly location: string
   readonly name: string
   readonly isLocal = true
+  readonly volume: Volume | undefined
 
-  constructor(location: string) {
+  constructor(location: string, volume?: Volume) {
+    this.volume = volume
     this.location = location
     this.name = path.basename(location)
   }
 
   at(name: string): Storage {
-    return new FolderStorage(path.join(this.location, name))
+    return new FolderStorage(path.join(this.location, name), this.volume)
   }
 
   async list(): Promise<string[]> {
@@ -59,6 +58,8 @@ export class FolderStorage implements Storage {
   write(name: string, content: Buffer | string): Promise<void> {
     return this.#writing(name, async (file) => {
       await createFolder(path.dirname(file))
+      // Empty files mark leases and deletions, which must work below the floor.
+      if (content.length > 0) await this.volume?.admit(path.dirname(file), Buffer.byteLength(content))
       const temporary = `${file}.new`
       await writeSynced(temporary, content).catch(async (error: unknown) => {
         await rm(temporary, { force: true })
@@ -88,14 +89,11 @@ export class FolderStorage implements Storage {
   async upload(name: string): Promise<Upload> {
     // Use a new inode, because a stalled process may still have the old one open.
     await this.remove(name)
-    // Some file systems always report no free space.
-    const isMeasured = (await bytesAbove(this.location, 0)) > 0
     const handle = await this.#writing(name, (file) => openFile(file, 'wx'))
     return {
       append: (bytes) =>
         this.#writing(name, async () => {
-          if (isMeasured && (await bytesAbove(this.location, SPARED_SHARE)) < bytes.length)
-            throw Object.assign(new Error('the volume is nearly full'), { code: 'ENOSPC', syscall: 'write' })
+          await this.volume?.admit(this.location, bytes.length)
           await handle.appendFile(bytes)
         }),
       finish: () =>
@@ -127,10 +125,6 @@ export class FolderStorage implements Storage {
     return this.#writing('.', (folder) => rm(folder, { recursive: true, force: true }))
   }
 
-  async isNearlyFull(): Promise<boolean> {
-    return (await bytesAbove(this.location, 1)) < 0
-  }
-
   #reading<Result>(name: string, work: (file: string) => Promise<Result>): Promise<Result | undefined> {
     const file = path.join(this.location, name)
     return work(file).catch((error: unknown) => {
@@ -145,15 +139,6 @@ export class FolderStorage implements Storage {
       throw storageError('written', file, error)
     })
   }
-}
-
-/** Returns the free space beyond a share of a store's default reserve, or infinity if it is unknown. */
-async function bytesAbove(folder: string, reserveShare: number): Promise<number> {
-  // Loaded on demand, because most commands do not need the storage layer.
-  const { DISK_LIMITS_DEFAULT, diskSpaceOf, reserveBytes } = await import('../../../src/storage/index.ts')
-  const space = await diskSpaceOf(folder)
-  if (space === undefined) return Number.POSITIVE_INFINITY
-  return space.availableBytes - reserveShare * reserveBytes(DISK_LIMITS_DEFAULT, space.capacityBytes)
 }
 
 function storageError(action: 'read' | 'written', file: string, error: unknown): unknown {

@@ -1,14 +1,18 @@
 /** Chooses the storage adapter for a location. */
 import { type Context, rejectShellPath, UsageError } from '../../cli/index.ts'
 import { FolderStorage } from './folder-storage.ts'
-import type { Storage } from './storage.ts'
+import type { Storage, Volume } from './storage.ts'
 
 /** Rejects with UsageError unless the location is a path or an `s3://` URL. */
-export async function openStorage(location: string, context: Pick<Context, 'env' | 'clock'>): Promise<Storage> {
+export async function openStorage(
+  location: string,
+  context: Pick<Context, 'env' | 'clock'>,
+  volume?: Volume,
+): Promise<Storage> {
   if (location === '') throw new UsageError('the backup location must not be empty')
   if (!/^s3:/i.test(location)) {
     rejectShellPath('the backup location', location, 'a path or s3://BUCKET/PREFIX')
-    return new FolderStorage(location)
+    return new FolderStorage(location, volume)
   }
   const [, bucket, prefix = ''] = /^s3:\/\/(\w[\w.-]*)(\/[^?#]*)?$/i.exec(location) ?? []
   const parts = prefix.split('/').filter((part) => part !== '')

@@ -93,10 +93,6 @@ export class S3Storage implements Storage {
     for (const key of await listKeys(this.#bucket, this.#prefix)) await this.#delete(key)
   }
 
-  async isNearlyFull(): Promise<boolean> {
-    return false
-  }
-
   #key(name: string): string {
     return path.posix.join(this.#prefix, name)
   }

@@ -11,6 +11,8 @@ export interface Storage {
   /** The last component of the location. */
   readonly name: string
   readonly isLocal: boolean
+  /** Present in a local folder that was opened for a backup. */
+  readonly volume?: Volume | undefined
   /** Returns a subfolder, which need not exist. */
   at(name: string): Storage
   /** Returns the sorted names of the files and subfolders. A missing folder is empty. */
@@ -40,8 +42,18 @@ export interface Storage {
   remove(name: string): Promise<void>
   /** Deletes this folder with its contents and unfinished uploads. */
   removeAll(): Promise<void>
-  /** Whether a store on this volume would reject writes by default. False if the free space is unknown. Never rejects. */
-  isNearlyFull(): Promise<boolean>
+}
+
+/** The free space of a file system; see `volume.ts`. Each `folder` is a path on it. */
+export interface Volume {
+  /** Precedes a write. Rejects with DISK_FULL if the write would endanger a store on the same disk. */
+  admit(folder: string, bytes: number): Promise<void>
+  /** Returns the most space that a write has lacked since the last call. */
+  takeShortfall(): number
+  /** `roomBytes` is the space that a backup may use, and is negative below the floor. Undefined if it is unknown. */
+  measure(folder: string): Promise<{ readonly hasStore: boolean; readonly roomBytes: number } | undefined>
+  /** Whether a store on this volume would reject writes by default. False if the free space is unknown. */
+  isNearlyFull(folder: string): Promise<boolean>
 }
 
 export interface StoredFile {

@@ -2,7 +2,7 @@
  * Builds the `init` commands for the other initial members. Every flag is repeated, has its secret value replaced by a
  * placeholder, or is named as one that differs between stores. None is dropped silently.
  */
-import { type Config, SETTINGS } from '../../../src/server/config/index.ts'
+import { type Config, SETTINGS, settingFromText } from '../../../src/server/config/index.ts'
 import { shellWord } from '../../cli/index.ts'
 import { type InitFlags, pairOf } from './init-settings.ts'
 
@@ -71,5 +71,7 @@ function isSecret(name: string, value: string, { transport }: Config): boolean {
   if (name === 'transport.tls') return transport.tls?.key !== undefined
   if (name.startsWith('transport.tls.')) return name === 'transport.tls.key'
   const { secret } = SETTINGS.get(name) ?? SETTINGS.get(name.slice(0, name.lastIndexOf('.'))) ?? {}
-  return secret === 'url' ? value.includes('@') : secret !== undefined
+  if (secret !== 'url') return secret !== undefined
+  // An escape can hide credentials from the text, and a comment can hide them from the parsed value.
+  return `${value}${JSON.stringify(settingFromText(name, value))}`.includes('@')
 }

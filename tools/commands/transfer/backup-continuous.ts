@@ -41,7 +41,8 @@ export function continuousBackup(
     throw new UsageError('--interval must not exceed --retain or 1d')
   return async (session) => {
     const { runContinuousBackup } = await import('../../backup/log/continuous-backup.ts')
-    const repository = await openStorage(location, session.context)
+    const { MeasuredVolume } = await import('../../backup/storage/volume.ts')
+    const repository = await openStorage(location, session.context, new MeasuredVolume(session))
     const interrupted = onInterruption(session.context, `the continuous backup to ${location} was stopped`)
     let count = 0
     const published = (point: Published): Promise<void> => report(session, point, count++ === 0)

@@ -89,12 +89,13 @@ function snapshotBackup(location: string, flags: BackupFlags): (session: Session
   const everyMs = flags.every === undefined ? undefined : parseInterval(flags.every)
   const reportMs = parseReport(flags)
   return async (session) => {
-    // Loaded on demand, because they need the storage layer.
+    // These need the storage layer. Nothing is loaded later, when another build may have been installed.
     const { takeBackup } = await import('../../backup/take-backup.ts')
     const { FolderOwner } = await import('../../backup/folder-owner.ts')
     const { AgeReport } = await import('../../backup/age-report.ts')
     const { newHolder } = await import('../../transfer/lease-holder.ts')
-    const folder = await openStorage(location, session.context)
+    const { MeasuredVolume } = await import('../../backup/storage/volume.ts')
+    const folder = await openStorage(location, session.context, new MeasuredVolume(session))
     lowerPriority()
     const stopped =
       everyMs === undefined

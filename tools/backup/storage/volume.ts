@@ -1,0 +1,81 @@
+/**
+ * The free space of a backup folder's volume.
+ *
+ * A store stops if a write to its log fails, so a backup leaves a floor of free space on a store's disk. Any other volume
+ * may be filled. The two processes may see different paths and devices, so a disk is recognised by its exact capacity.
+ * Mistaking an identical disk for a store's costs only the floor. The cluster is asked only when the floor is reached.
+ */
+import { DISK_LIMITS_DEFAULT, diskSpaceOf, reserveBytes } from '../../../src/storage/index.ts'
+import { callAdmin } from '../../cli/admin.ts'
+import { CliError, EXIT, printable, type Session, shortBytes } from '../../cli/index.ts'
+import { StorageError, type Volume } from './storage.ts'
+
+/** The floor as a share of a store's default reserve. */
+const FLOOR_SHARE = 0.25
+const STORES_CACHE_MS = 5_000
+
+export class MeasuredVolume implements Volume {
+  readonly #session: Session
+  #stores: { readonly untilMs: number; readonly byCapacity: Promise<Map<number, string>> } | undefined
+  #shortfallBytes = 0
+
+  constructor(session: Session) {
+    this.#session = session
+  }
+
+  async admit(folder: string, bytes: number): Promise<void> {
+    const space = await diskSpaceOf(folder)
+    if (space === undefined) return
+    const { capacityBytes, availableBytes } = space
+    const floorBytes = floorOf(capacityBytes)
+    const store = availableBytes - bytes < floorBytes ? await this.#storeWith(capacityBytes) : undefined
+    const shortfallBytes = bytes + (store === undefined ? 0 : floorBytes) - availableBytes
+    this.#shortfallBytes = Math.max(this.#shortfallBytes, shortfallBytes)
+    // Without a store, the file system decides, because some always report no free space.
+    if (store === undefined) return
+    const floor = `a backup leaves ${shortBytes(floorBytes)} free on what appears to be the disk of store ${printable(store)}`
+    const message = `${shortBytes(bytes)} cannot be written to ${folder}: ${shortBytes(availableBytes)} is free, and ${floor}`
+    throw new StorageError(EXIT.failed, 'DISK_FULL', message)
+  }
+
+  takeShortfall(): number {
+    const bytes = this.#shortfallBytes
+    this.#shortfallBytes = 0
+    return bytes
+  }
+
+  async measure(folder: string): ReturnType<Volume['measure']> {
+    const space = await diskSpaceOf(folder)
+    if (space === undefined) return undefined
+    const { capacityBytes, availableBytes } = space
+    const hasStore = (await this.#storeWith(capacityBytes)) !== undefined
+    return { hasStore, roomBytes: availableBytes - (hasStore ? floorOf(capacityBytes) : 0) }
+  }
+
+  async isNearlyFull(folder: string): Promise<boolean> {
+    const space = await diskSpaceOf(folder)
+    return space !== undefined && space.availableBytes < reserveBytes(DISK_LIMITS_DEFAULT, space.capacityBytes)
+  }
+
+  async #storeWith(capacityBytes: number): Promise<string | undefined> {
+    const nowMs = this.#session.context.clock.nowMs()
+    if (this.#stores === undefined || nowMs >= this.#stores.untilMs)
+      this.#stores = { untilMs: nowMs + STORES_CACHE_MS, byCapacity: storesByCapacity(this.#session) }
+    return (await this.#stores.byCapacity).get(capacityBytes)
+  }
+}
+
+function floorOf(capacityBytes: number): number {
+  return Math.ceil(FLOOR_SHARE * reserveBytes(DISK_LIMITS_DEFAULT, capacityBytes))
+}
+
+/** Empty if the stores cannot be listed, which must not prevent a backup. */
+async function storesByCapacity(session: Session): Promise<Map<number, string>> {
+  try {
+    const { document } = await callAdmin(session.client, (admin) => admin.stores())
+    return new Map(document.flatMap(({ id, disk }) => (disk ? [[disk.capacityBytes, id]] : [])))
+  } catch (error) {
+    if (error instanceof CliError) return new Map()
+    throw error
+  }
+}
