@@ -1,11 +1,12 @@
 /** Backups to a volume that fills up. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { randomBytes } from 'node:crypto'
+import { createHash, randomBytes } from 'node:crypto'
 import { mkdtempSync, readdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { type TestContext, test } from 'node:test'
 import { EXIT } from '../../tools/cli/index.ts'
+import { startStore } from '../server/running-store.ts'
 import { type Ran, type RunOptions, run } from '../tools/run.ts'
 import { startFlotilla, temporaryFolder } from '../transfer/databases.ts'
 import { startProxy } from '../transfer/intercepting-proxy.ts'
@@ -44,11 +45,21 @@ test("backups leave a floor of free space on a store's disk", async (t) => {
   const volume = smallVolume(t, '40m')
   if (volume === undefined) return
   await t.test('in segments, and delete nothing if that cannot reach it', async (t) => {
-    const source = await startFlotilla(t, { 'store.dir': `${volume}/store` })
-    await source.put('key', 'value')
+    const [token, hash] = ['backup-token', createHash('sha256').update('backup-token').digest('hex')]
+    const tokens = JSON.stringify([{ name: 'backup', role: 'write', hash: `sha256:${hash}` }])
+    const { base } = await startStore(t, { 'store.dir': `${volume}/store`, 'gateway.tokens': tokens })
+    const put = async (body: string | Buffer): Promise<void> => {
+      const response = await fetch(`${base}/kv/key`, {
+        method: 'PUT',
+        body,
+        headers: { Authorization: `Bearer ${token}` },
+      })
+      assert.ok(response.ok, await response.text())
+    }
+    await put('value')
     const folder = `${volume}/backups`
     const backup = (flags: readonly string[] = [], options: RunOptions = {}) =>
-      run(['-e', source.url, 'backup', folder, ...flags], options)
+      run(['-e', base, 'backup', folder, ...flags], { ...options, env: { FLOTILLA_TOKEN: token } })
     const logUntilFirstPoint = (): Promise<Ran> => {
       let stop = (): void => {}
       return backup(['--continuous'], {
@@ -60,7 +71,7 @@ test("backups leave a floor of free space on a store's disk", async (t) => {
     }
     for (let round = 0; round < 3; round++) assertExit(await backup(), 0)
     assertExit(await logUntilFirstPoint(), EXIT.interrupted)
-    await source.client.put('key', randomBytes(BACKUP_BYTES))
+    await put(randomBytes(BACKUP_BYTES))
     fill(volume, 2 ** 20 + BACKUP_BYTES / 2)
     const floor = /leaves 1(\.0)? ?MiB free/
     assert.match((await logUntilFirstPoint()).stderr, floor)

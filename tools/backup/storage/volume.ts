@@ -6,8 +6,7 @@
  * Mistaking an identical disk for a store's costs only the floor. The cluster is asked only when the floor is reached.
  */
 import { DISK_LIMITS_DEFAULT, diskSpaceOf, reserveBytes } from '../../../src/storage/index.ts'
-import { callAdmin } from '../../cli/admin.ts'
-import { CliError, EXIT, printable, type Session, shortBytes } from '../../cli/index.ts'
+import { CliError, EXIT, type Session, shortBytes } from '../../cli/index.ts'
 import { StorageError, type Volume } from './storage.ts'
 
 /** The floor as a share of a store's default reserve. */
@@ -16,7 +15,7 @@ const STORES_CACHE_MS = 5_000
 
 export class MeasuredVolume implements Volume {
   readonly #session: Session
-  #stores: { readonly untilMs: number; readonly byCapacity: Promise<Map<number, string>> } | undefined
+  #stores: { readonly untilMs: number; readonly capacities: Promise<readonly number[]> } | undefined
   #shortfallBytes = 0
 
   constructor(session: Session) {
@@ -28,12 +27,12 @@ export class MeasuredVolume implements Volume {
     if (space === undefined) return
     const { capacityBytes, availableBytes } = space
     const floorBytes = floorOf(capacityBytes)
-    const store = availableBytes - bytes < floorBytes ? await this.#storeWith(capacityBytes) : undefined
-    const shortfallBytes = bytes + (store === undefined ? 0 : floorBytes) - availableBytes
+    const isSpared = availableBytes - bytes < floorBytes && (await this.#hasStore(capacityBytes))
+    const shortfallBytes = bytes + (isSpared ? floorBytes : 0) - availableBytes
     this.#shortfallBytes = Math.max(this.#shortfallBytes, shortfallBytes)
     // Without a store, the file system decides, because some always report no free space.
-    if (store === undefined) return
-    const floor = `a backup leaves ${shortBytes(floorBytes)} free on what appears to be the disk of store ${printable(store)}`
+    if (!isSpared) return
+    const floor = `a backup leaves ${shortBytes(floorBytes)} free on what appears to be the disk of a store`
     const message = `${shortBytes(bytes)} cannot be written to ${folder}: ${shortBytes(availableBytes)} is free, and ${floor}`
     throw new StorageError(EXIT.failed, 'DISK_FULL', message)
   }
@@ -48,7 +47,7 @@ export class MeasuredVolume implements Volume {
     const space = await diskSpaceOf(folder)
     if (space === undefined) return undefined
     const { capacityBytes, availableBytes } = space
-    const hasStore = (await this.#storeWith(capacityBytes)) !== undefined
+    const hasStore = await this.#hasStore(capacityBytes)
     return { hasStore, roomBytes: availableBytes - (hasStore ? floorOf(capacityBytes) : 0) }
   }
 
@@ -57,11 +56,11 @@ export class MeasuredVolume implements Volume {
     return space !== undefined && space.availableBytes < reserveBytes(DISK_LIMITS_DEFAULT, space.capacityBytes)
   }
 
-  async #storeWith(capacityBytes: number): Promise<string | undefined> {
+  async #hasStore(capacityBytes: number): Promise<boolean> {
     const nowMs = this.#session.context.clock.nowMs()
     if (this.#stores === undefined || nowMs >= this.#stores.untilMs)
-      this.#stores = { untilMs: nowMs + STORES_CACHE_MS, byCapacity: storesByCapacity(this.#session) }
-    return (await this.#stores.byCapacity).get(capacityBytes)
+      this.#stores = { untilMs: nowMs + STORES_CACHE_MS, capacities: diskCapacities(this.#session) }
+    return (await this.#stores.capacities).includes(capacityBytes)
   }
 }
 
@@ -69,13 +68,13 @@ function floorOf(capacityBytes: number): number {
   return Math.ceil(FLOOR_SHARE * reserveBytes(DISK_LIMITS_DEFAULT, capacityBytes))
 }
 
-/** Empty if the stores cannot be listed, which must not prevent a backup. */
-async function storesByCapacity(session: Session): Promise<Map<number, string>> {
+/** Empty before release 0.7.0 or if the request fails, which must not prevent a backup. */
+async function diskCapacities(session: Session): Promise<readonly number[]> {
   try {
-    const { document } = await callAdmin(session.client, (admin) => admin.stores())
-    return new Map(document.flatMap(({ id, disk }) => (disk ? [[disk.capacityBytes, id]] : [])))
+    const { document } = await session.getJson<{ diskCapacities?: number[] }>('/identity?disks=true')
+    return document.diskCapacities ?? []
   } catch (error) {
-    if (error instanceof CliError) return new Map()
+    if (error instanceof CliError) return []
     throw error
   }
 }

@@ -1,5 +1,6 @@
 /** Process routes: liveness, readiness, metrics and version. */
 
+import { z } from 'zod'
 import { errorValue, FlotillaError } from '../../../protocol/index.ts'
 import { pause } from '../../delays.ts'
 import { rejection } from '../../failures.ts'
@@ -12,7 +13,7 @@ import { anyDocument } from '../../openapi/common-schemas.ts'
 import type { Handler, ResponseDefinition, RouteDefinition } from '../../openapi/route-definition.ts'
 import type { GatewayOptions } from '../../options.ts'
 import { namedShard, shardId } from '../cluster/cluster.ts'
-import { describeShards, viewMap, viewStatus } from '../cluster/cluster-view.ts'
+import { describeShards, viewCluster, viewMap, viewStatus, viewStores } from '../cluster/cluster-view.ts'
 import * as schemas from './schemas.ts'
 import { StatusCache } from './status-cache.ts'
 import { tenantFinding, tenantMetrics } from './tenant-view.ts'
@@ -104,6 +105,7 @@ function identityRoutes(options: GatewayOptions): RouteDefinition[] {
       auditLevel: 'debug',
       operationId: 'showIdentity',
       summary: 'Identify the cluster, independently of its name and address',
+      parameters: [{ in: 'query', name: 'disks', description: 'Include `diskCapacities`', schema: z.boolean() }],
       responses: [
         json(schemas.identity, 'Two responses come from the same cluster if they share the identity or an incarnation'),
       ],
@@ -198,8 +200,17 @@ export function showIdentity({ clusterName: name }: GatewayOptions): Handler {
     const { stores } = await viewMap(exchange)
     const incarnations = stores.map(({ incarnation }) => incarnation).filter((incarnation) => incarnation !== '')
     if (incarnations.length === 0) throw rejection('NOT_READY', 'no store has registered with the cluster yet')
-    exchange.sendJson(200, { identity: exchange.services.clusterIdentity() || undefined, name, incarnations })
+    const identity = exchange.services.clusterIdentity() || undefined
+    const hasDisks = exchange.query.boolean('disks') && !exchange.grant?.isScoped
+    const diskCapacities = hasDisks ? await diskCapacitiesOf(exchange) : undefined
+    exchange.sendJson(200, { identity, name, incarnations, diskCapacities })
   }
+}
+
+/** A backup recognises a store's disk by these. Its token may not list the stores. */
+async function diskCapacitiesOf(exchange: Exchange): Promise<number[]> {
+  const stores = await viewStores(exchange, await viewCluster(exchange))
+  return stores.flatMap(({ disk }) => disk?.capacityBytes ?? [])
 }
 
 export function showMetrics(options: GatewayOptions): Handler {

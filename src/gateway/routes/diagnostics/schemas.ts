@@ -12,6 +12,12 @@ export const identity = z
       .optional()
       .describe('The value of `cluster.id`. Only this distinguishes a renamed copy of a cluster.'),
     incarnations: z.array(z.string()).describe("The random id of each store's data directory."),
+    diskCapacities: z
+      .array(z.number())
+      .optional()
+      .describe(
+        'With `disks=true` and a token for all keys: the size in bytes of the disk of each store that responds.',
+      ),
   })
   .meta({ id: 'Identity' })
 
