@@ -49,6 +49,7 @@ function believing(dead?: string): {
     replicas: new Map([[PLACEMENT_SHARD, { group: PLACEMENT_SHARD, bytes: 0, isLeader: false, leaderStore: 's2' }]]),
     options: {
       clock,
+      data: {},
       info: { id: 's1', address: 's1:7000', labels: {}, incarnation: 'i', version: '0.1.0', state: 'up' },
       placementShard: { replicas: [{ store: 's1' }, { store: 's2' }, { store: 's3' }] },
       transport: {

@@ -61,7 +61,7 @@ function storeWith(clock: VirtualClock, estimates: Estimate[]): { readonly store
       logLimits: { bytes: 2 ** 30 },
       memory: { limitBytes: 2 ** 31 },
     },
-    disk: { state: 'ample' },
+    disk: { state: 'ample', measure: () => {} },
     replicas: new Map([[7, replica]]),
     loop: { writeSoon: () => {}, active: new Set(), recentlyActive: new RecentlyActive() },
     map: { map: { shards: [{ id: 2, start: '' }] } },
