@@ -43,6 +43,12 @@ test('the less space is free, the less garbage a range may keep', () => {
   assert.deepEqual(isDueAt({ bytes: 4 * MiB, garbageBytes: 4 * MiB }), [false, false, true, true])
 })
 
+test('evenly spread overwrites are compacted before they use up the spare space', () => {
+  const isDue = (availableMiB: number, suspectMiB: number): boolean =>
+    compactions(diskWith(availableMiB), extentOf({ bytes: 800 * MiB, suspectBytes: suspectMiB * MiB })).length > 0
+  assert.deepEqual([isDue(180, 39), isDue(180, 41), isDue(101, 24), isDue(101, 26)], [false, true, false, true])
+})
+
 test('a small store on a large, crowded disk is not rewritten on suspicion', () => {
   const engine = { bytes: 60 * MiB, extents: [extentOf({ isUncounted: true })] }
   assert.deepEqual(planSpace({ disk: diskWith(20_000, 1_000_000), engine }).compactions, [])

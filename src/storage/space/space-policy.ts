@@ -6,7 +6,7 @@
  * |----------------|------------------------------|------------------------------------------------------------------|
  * | `none`         | 30% or more                  | half of it is garbage                                            |
  * | `short`        | less than 30%                | a fifth of it is garbage                                         |
- * | `near-reserve` | little more than the reserve | a fifth of it may be garbage, or its garbage is uncounted        |
+ * | `near-reserve` | little more than the reserve | a smaller share may be garbage, or its garbage is uncounted      |
  * | `full`         | less than the reserve        | as above, or it has any garbage                                  |
  *
  * At any pressure, dense tombstones are compacted, because scans must skip them. Without pressure, a store that is being
@@ -28,6 +28,8 @@ const RULES = {
   'near-reserve': { garbageShare: 1 / 5, pauseRatio: 1 },
   full: { garbageShare: 0, pauseRatio: 1 },
 } as const
+/** Limits the bytes that are rewritten for each byte that may be freed. */
+const SUSPECT_SHARE_MIN = 1 / 32
 /** Unless the disk is near its reserve, garbage is tolerated up to the smaller of these, in total. */
 const TOLERATED = { bytes: 64 * MiB, diskShare: 0.01 }
 /** The engines' sizes are accurate to a few blocks. */
@@ -150,11 +152,11 @@ function isPruningDue({ kept, added, removed, sincePassMs }: IndexCounts, isFull
 
 function planCompactions(extents: readonly Extent[], pressure: Pressure, disk: DiskStats | undefined): Extent[] {
   const isUrgent = isUrgentAt(pressure)
+  const suspectShare = suspectShareOf(extents, disk)
   const hasGarbage = ({ bytes, garbageBytes }: Extent): boolean =>
     garbageBytes > 0 && garbageBytes >= RULES[pressure].garbageShare * bytes
   const mayHaveGarbage = ({ bytes, garbageBytes, suspectBytes, isUncounted }: Extent): boolean =>
-    isUncounted ||
-    garbageBytes + suspectBytes >= Math.max(GARBAGE_BYTES_MIN, RULES['near-reserve'].garbageShare * bytes)
+    isUncounted || garbageBytes + suspectBytes >= Math.max(GARBAGE_BYTES_MIN, suspectShare * bytes)
   const toleratedBytes = Math.min(TOLERATED.bytes, TOLERATED.diskShare * (disk?.capacityBytes ?? Number.MAX_VALUE))
   const garbageBytes = extents.filter(hasGarbage).reduce((sum, extent) => sum + extent.garbageBytes, 0)
   const isTolerated = garbageBytes <= (isUrgent ? GARBAGE_BYTES_MIN : toleratedBytes)
@@ -169,6 +171,16 @@ function planCompactions(extents: readonly Extent[], pressure: Pressure, disk: D
     ...joinNeighbours(forSpace, disk).sort(byReward),
     ...joinNeighbours(forScans, disk).filter(({ tombstones }) => tombstones >= TOMBSTONES_MIN),
   ]
+}
+
+/**
+ * The share of a range that must be suspect near the reserve. Evenly spread overwrites may use up the spare space before
+ * they have replaced a fifth of any range, so the share shrinks with that space.
+ */
+function suspectShareOf(extents: readonly Extent[], disk: DiskStats | undefined): number {
+  const bytes = extents.reduce((sum, extent) => sum + extent.bytes, 0)
+  const share = spareBytes(disk) / Math.max(1, bytes) / 2
+  return Math.max(SUSPECT_SHARE_MIN, Math.min(RULES['near-reserve'].garbageShare, share))
 }
 
 function hasDenseTombstones({ bytes, garbageBytes, tombstones }: Extent): boolean {
@@ -239,5 +251,6 @@ export function missingBytes(disk: DiskStats | undefined, output: number, hasUnd
   const writersBytes = isBelowReserve(state)
     ? 0
     : Math.min(WRITERS.reserveShare * reserveBytes, WRITERS.diskShare * capacityBytes)
-  return output + writersBytes + (hasUndoLog ? reserveBytes / 2 : 0) - availableBytes
+  // Writers can also use the half that is left for a snapshot, because it then ends.
+  return output + Math.max(writersBytes, hasUndoLog ? reserveBytes / 2 : 0) - availableBytes
 }

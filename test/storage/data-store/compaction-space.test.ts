@@ -167,4 +167,5 @@ test('a compaction needs room for the live data in and around its range, whateve
 test('a compaction beside a snapshot leaves the half of the reserve whose use would end a backup', () => {
   const missing = [false, true].map((hasUndoLog) => Math.max(0, missingBytes(diskWith(30), 22 * MiB, hasUndoLog)))
   assert.deepEqual(missing, [0, 12 * MiB])
+  assert.equal(missingBytes(diskWith(50), 30 * MiB, true), 0, 'concurrent writes need no further room')
 })
