@@ -11,14 +11,10 @@ export function replaceFile(directory: string, name: string, text: string): void
 }
 
 /** The asynchronous form of `replaceFile`. Only one may run per directory. */
-export async function replaceFileAsync(directory: string, name: string, content: string | Uint8Array): Promise<void> {
+export async function replaceFileAsync(directory: string, name: string, text: string): Promise<void> {
   // A separate temporary name, because `replaceFile` may run concurrently.
   const draft = path.join(directory, `.draft-${process.pid}-${threadId}-slow`)
-  await fs.promises.writeFile(draft, content, { flush: true }).catch(async (error: unknown) => {
-    // It may have filled the disk.
-    await fs.promises.rm(draft, { force: true })
-    throw error
-  })
+  await fs.promises.writeFile(draft, text, { flush: true })
   await fs.promises.rename(draft, path.join(directory, name))
   await syncDirectoryAsync(directory)
 }

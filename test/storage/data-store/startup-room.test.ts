@@ -113,14 +113,45 @@ test('if the merge of level 0 still lacks room, level 1 is emptied and the order
   await assertNewest(directory)
 })
 
-test('no table moves below the last level', async () => {
+async function moveAllDown(directory: string): Promise<void> {
+  const manifest = await Manifest.find(directory)
+  const tables = [...(await manifest.readOn()).values()]
+  if (tables.every(({ level }) => level !== 6)) await manifest.moveDown(tables)
+}
+
+test('only the levels above the first empty one move', async () => {
   const directory = await crashed()
   for (let level = 2; level < 6; level++) {
     const manifest = await Manifest.find(directory)
     await manifest.moveDown([...(await manifest.readOn()).values()].filter((table) => table.level === level))
   }
   await makeRoom(directory, 0)
-  assert.deepEqual(await levelsOf(directory), [6, 1, 0, 0, 0])
+  assert.deepEqual(await levelsOf(directory), [6, 2, 0, 0, 0])
+  await assertNewest(directory)
+})
+
+test('no table moves if every level is in use', async () => {
+  const directory = path.join(temporaryDirectory(), 'level')
+  const depth = async () => new Set(await levelsOf(directory)).size
+  for (let round = 0; round === 0 || (await depth()) < 7; round++) {
+    assert(round < 20, 'the levels fill up')
+    if (round > 0) await moveAllDown(directory)
+    const kv = await open(directory)
+    await write(kv, round % 4)
+    await kv.settle()
+    await kv.close()
+  }
+  await assertUntouched(directory)
+})
+
+test('the edit is appended, and the engine ignores it if it is torn', async () => {
+  const directory = await crashed()
+  const file = manifestOf(directory)
+  const before = fs.statSync(file)
+  await makeRoom(directory, 0)
+  assert.equal(fs.statSync(file).ino, before.ino)
+  fs.truncateSync(file, fs.statSync(file).size - 1)
+  assert.deepEqual(await levelsOf(directory), [2, 1, 0, 0, 0])
   await assertNewest(directory)
 })
 

@@ -188,7 +188,7 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
     id: 'move level 1 into the tables of level 2',
     area: 'room to start',
     file: 'src/storage/engines/level/startup-room.ts',
-    before: 'level !== 0',
+    before: 'level > 0 && level < empty',
     after: 'level === 1',
     breaks: 'newer data stays above older data',
   },

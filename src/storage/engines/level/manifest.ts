@@ -9,7 +9,6 @@
 import { promises as fs } from 'node:fs'
 import path from 'node:path'
 import { DataStoreError } from '../../data-store.ts'
-import { replaceFileAsync } from '../../files/index.ts'
 import type { EngineKey } from '../../kv-store.ts'
 import { engineError } from '../engine-error.ts'
 import { encodeVarint, INTERNAL_BYTES } from './block.ts'
@@ -98,17 +97,24 @@ export class Manifest {
   }
 
   /**
-   * Atomically appends an edit that moves live tables to the next level, and drops a torn edit. The engine must be
-   * closed, and `readOn` must have been called.
+   * Appends an edit that moves live tables to the next level, in place of a torn edit. If it is torn itself, LevelDB
+   * ignores it. The engine must be closed, and `readOn` must have been called.
    */
   async moveDown(tables: readonly LiveTable[]): Promise<void> {
     const fields = tables.flatMap(({ level = 0, number, bytes, firstKey, lastKey }) => [
       ...[6, level, number, 7, level + 1, number, bytes].map(encodeVarint),
       ...[firstKey, lastKey].map(internalKey).flatMap((key) => [encodeVarint(key.length), key]),
     ])
-    const edits = (await fs.readFile(this.#path)).subarray(0, this.#end)
-    const content = Buffer.concat([edits, encodeRecord(Buffer.concat(fields), edits.length)])
-    await replaceFileAsync(path.dirname(this.#path), path.basename(this.#path), content)
+    const file = await fs.open(this.#path, 'a')
+    try {
+      await file.truncate(this.#end)
+      // Otherwise a power cut could leave the new edit mixed with the torn one.
+      await file.sync()
+      await file.appendFile(encodeRecord(Buffer.concat(fields), this.#end))
+      await file.sync()
+    } finally {
+      await file.close()
+    }
   }
 
   /** Returns the numbers of the tables that were added or deleted since the previous call. */

@@ -4,8 +4,8 @@
  *
  * 1. If the disk has no room even for the directory's lock, the engine's information logs are deleted.
  * 2. With the lock held, the tables that the MANIFEST does not list are deleted: the output of the failed compaction.
- * 3. If the merge of levels 0 and 1 still lacks room, the levels from 1 on move down by one, so that level 0 is merged on
- *    its own. Only the MANIFEST changes. Newer data stays above older data, as reads require.
+ * 3. If the merge of levels 0 and 1 still lacks room, the levels from 1 to the first empty one move down, so that level 0
+ *    is merged on its own. Only the MANIFEST changes. Newer data stays above older data, as reads require.
  * 4. Once open, the engine catches up before it is used, because a running read keeps the input of a compaction on disk.
  *
  * An unlisted table may be the only copy of its records if the MANIFEST has lost an edit. Steps 2 and 3 therefore require
@@ -52,8 +52,8 @@ export async function makeRoom(directory: string, availableBytes: number): Promi
       await fs.unlink(file)
       freedBytes += bytes
     }
-    if (availableBytes + freedBytes < neededBytes && canMoveDown(tables))
-      await manifest.moveDown(tables.filter(({ level }) => level !== 0))
+    const moved = tablesToMove(tables)
+    if (availableBytes + freedBytes < neededBytes && moved.length > 0) await manifest.moveDown(moved)
   } catch (error) {
     const failure = engineError(error, 'make room to start')
     // A new directory has no MANIFEST either.
@@ -77,8 +77,13 @@ async function hasAllFiles(directory: string, manifest: Manifest, tables: readon
   return (await logNumbers(directory)).includes(manifest.logNumber)
 }
 
-/** Whether emptying level 1 is possible, and shrinks the next merge of level 0. */
-function canMoveDown(tables: readonly LiveTable[]): boolean {
+/**
+ * The tables from level 1 to the first empty level. Returns none if moving them is impossible, or would not shrink the
+ * next merge of level 0.
+ */
+function tablesToMove(tables: readonly LiveTable[]): LiveTable[] {
   const levels = new Set(tables.map(({ level }) => level))
-  return levels.has(0) && levels.has(1) && !levels.has(LEVELS - 1)
+  let empty = 0
+  while (levels.has(empty)) empty++
+  return empty < LEVELS ? tables.filter(({ level = 0 }) => level > 0 && level < empty) : []
 }
