@@ -64,10 +64,9 @@ test('below the disk reserve, stores reject writes that add data and serve the r
           return async () => (await cluster.http('s1', { method: 'GET', path: `/kv?snapshot=${id}` })).status
         }
         const [readBackup, readOther] = [await pin(true), await pin(false)]
-        await poll('an ordinary snapshot to be released', 30_000, async () => (await readOther()) !== 200)
-        assert.equal(await readBackup(), 200)
         const backup = await run(['backup', temporaryFolder(context), '-e', `http://${cluster.address('s1')}`])
         assert.equal(backup.exitCode, 0, backup.stderr)
+        assert.deepEqual([await readBackup(), await readOther()], [200, 200], 'views that hold no space are kept')
         disk.free()
         await poll('writes to be taken again', 30_000, async () => (await put('c')).status === 204)
         assert.deepEqual(cluster.running, ['s1', 's2', 's3'])
