@@ -1,5 +1,6 @@
 /** Reads the values that a batch will overwrite, in bounded memory, although their sizes are unknown. */
 import type { EngineEntry, EngineKey, EngineRange, KvStore } from '../../../kv-store.ts'
+import { diskClockMs } from './save-cost.ts'
 
 /** Each value can have a MiB. Only an iterator can limit the bytes of a read. */
 const GET_KEYS = 32
@@ -46,12 +47,12 @@ export async function* currentValues(
 function adaptiveGet(engine: LiveEngine): LiveEngine['getMany'] {
   let threads = 1
   return async (keys) => {
-    const startedMs = performance.now()
+    const startedMs = diskClockMs()
     const share = Math.ceil(keys.length / threads)
     const gets: Promise<(Uint8Array | undefined)[]>[] = []
     for (let from = 0; from < keys.length; from += share) gets.push(engine.getMany(keys.slice(from, from + share)))
     const [first = [], ...others] = await Promise.all(gets)
-    threads = performance.now() - startedMs > SLOW_READ_MS * share ? THREADS_MAX : 1
+    threads = diskClockMs() - startedMs > SLOW_READ_MS * share ? THREADS_MAX : 1
     return first.concat(...others)
   }
 }

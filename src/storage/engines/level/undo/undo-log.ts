@@ -34,7 +34,8 @@ export class UndoLog implements UndoSpace {
   freeBytesMin = 0
   rejectsWrites = false
   savedBytes = 0
-  readonly cost = new SaveCost()
+  /** Starts afresh when the last snapshot ends, because nothing is measured until the next one. */
+  cost = new SaveCost()
   readonly #options: SegmentOptions
   /** Oldest first. */
   readonly #segments = new Set<UndoSegment>()
@@ -119,18 +120,20 @@ export class UndoLog implements UndoSpace {
 
   /** Returns the time that it took. */
   async #savePart(sorted: readonly EngineKey[]): Promise<number> {
-    const startedMs = performance.now()
+    const { cost } = this
     let coveredKeys = 0
+    let ms = 0
     for (const segment of [...this.#segments]) {
       try {
-        coveredKeys = Math.max(coveredKeys, await segment.save(sorted))
+        const saved = await segment.save(sorted)
+        coveredKeys = Math.max(coveredKeys, saved.coveredKeys)
+        ms += saved.ms
       } catch (error) {
         if (!(error instanceof DataStoreError)) throw error
         this.#destroy(segment, error)
       }
     }
-    const ms = performance.now() - startedMs
-    this.cost.record(sorted.length, coveredKeys, ms)
+    cost.record(sorted.length, coveredKeys, ms)
     return ms
   }
 
@@ -154,6 +157,7 @@ export class UndoLog implements UndoSpace {
 
   #destroy(segment: UndoSegment, reason: DataStoreError): void {
     if (!this.#segments.delete(segment)) return
+    if (!this.hasSnapshots) this.cost = new SaveCost()
     const deletion = segment.destroy(reason).finally(() => this.#deletions.delete(segment))
     this.#deletions.set(segment, deletion)
   }

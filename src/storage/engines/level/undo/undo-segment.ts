@@ -14,6 +14,7 @@ import type { EngineKey, EngineRange } from '../../../kv-store.ts'
 import { partitionPoint } from '../partition-point.ts'
 import { currentValues, gapAround, type LiveEngine } from './current-values.ts'
 import { EmptyRanges } from './empty-ranges.ts'
+import { diskClockMs } from './save-cost.ts'
 import { type OpenIndex, type Overwrite, UNDO_FILE_LAYOUT, UndoFile, type Version } from './undo-file.ts'
 import type { ValueBlocks, ValueLocation } from './value-blocks.ts'
 
@@ -74,6 +75,8 @@ export class UndoSegment {
   #file: UndoFile | undefined
   #hasDirectory = false
   #uncheckedBytes = 0
+  /** The part of the current `save` that its result leaves out. */
+  #untimedMs = 0
   #spaceWatch: Promise<void> | undefined
   /** The keys that were added outside the known empty ranges. */
   #inserts = 0
@@ -127,13 +130,25 @@ export class UndoSegment {
     return false
   }
 
-  /** Saves the missing pre-images of the sorted keys, and returns how many keys a snapshot covers. One call at a time. */
-  async save(keys: readonly EngineKey[]): Promise<number> {
+  /**
+   * Saves the missing pre-images of the sorted keys. Returns how many keys a snapshot covers, and the time that it took
+   * without the file's creation and write-back, whose delays say nothing about the next keys. One call at a time.
+   */
+  async save(keys: readonly EngineKey[]): Promise<{ coveredKeys: number; ms: number }> {
+    const startedMs = diskClockMs()
+    this.#untimedMs = 0
     const newest = this.#newestCovering(keys)
     const isCovered = (_: unknown, i: number): boolean => newest[i] !== 0 && keys[i] !== keys[i - 1]
     const covered = keys.filter(isCovered)
     if (covered.length > 0) await this.#track(this.#save(covered, newest.filter(isCovered)))
-    return covered.length
+    return { coveredKeys: covered.length, ms: diskClockMs() - startedMs - this.#untimedMs }
+  }
+
+  async #untimed<T>(operation: Promise<T>): Promise<T> {
+    const startedMs = diskClockMs()
+    const result = await operation
+    this.#untimedMs += diskClockMs() - startedMs
+    return result
   }
 
   /** For each key, the newest snapshot that covers it, or 0. */
@@ -151,7 +166,7 @@ export class UndoSegment {
 
   async #save(keys: readonly EngineKey[], newest: Float64Array): Promise<void> {
     this.#hasDirectory = true
-    this.#file ??= await UndoFile.create(this.#options.directory, this.#options.openIndex)
+    this.#file ??= await this.#untimed(UndoFile.create(this.#options.directory, this.#options.openIndex))
     const open = [...this.#members.keys()]
     const overwrites: Overwrite[] = []
     for (const [i, versions] of (await this.#file.versionsOf(keys)).entries()) {
@@ -228,7 +243,7 @@ export class UndoSegment {
     this.#uncheckedBytes += bytes
     if (this.#uncheckedBytes < CHECK_BYTES) return
     this.#uncheckedBytes = 0
-    await Promise.all([this.#requireSpace(bytes), file.writeBack()])
+    await this.#untimed(Promise.all([this.#requireSpace(bytes), file.writeBack()]))
     this.#spaceWatch ??= this.#watchSpace().catch(this.#onFailure)
   }
 

@@ -22,6 +22,8 @@ const CHECKSUM_BYTES = 4
 const UNCOMPRESSED = 0
 const BROTLI = 1
 const BROTLI_OPTIONS = { params: { [zlib.constants.BROTLI_PARAM_QUALITY]: 1 } }
+/** A smaller block would save too little for the fixed cost of a call. */
+const COMPRESSED_BYTES_MIN = 256
 const COMPRESSED_SHARE_MAX = 7 / 8
 /** Blocks this close together share a read. */
 const GAP_BYTES_MAX = 8 * 1024
@@ -67,10 +69,10 @@ export function encodeBlocks(
       end += value.length
     }
     // In a series of incompressible blocks, only those after 1, 2, 4, 8... failures are tried.
-    const isTried = compression !== 'none' && (failures & (failures - 1)) === 0
+    const isTried = compression !== 'none' && bytes >= COMPRESSED_BYTES_MIN && (failures & (failures - 1)) === 0
     const compressed = isTried ? zlib.brotliCompressSync(block.subarray(0, bytes), BROTLI_OPTIONS) : undefined
     const isCompressed = compressed !== undefined && compressed.length < COMPRESSED_SHARE_MAX * bytes
-    failures = isCompressed ? 0 : failures + 1
+    if (bytes >= COMPRESSED_BYTES_MIN) failures = isCompressed ? 0 : failures + 1
     if (isCompressed) end = compressed.copy(block)
     const blockOffset = fileOffset + used
     end = block.writeUInt8(isCompressed ? BROTLI : UNCOMPRESSED, end)
