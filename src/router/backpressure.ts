@@ -9,9 +9,15 @@ import type { RequestFailure } from '../transport/index.ts'
 import type { RoutingContext } from './routing-context.ts'
 import type { CallOptions } from './types.ts'
 
-/** Whether a store rejected an attempt for lack of memory, without effect. */
+/** Whether a store rejected an attempt for lack of memory or to pace it, without effect. */
 function isDeferral({ reason, outcome }: ErrorValue): boolean {
-  return reason === 'memory' && outcome === 'none'
+  return (reason === 'memory' || reason === 'paced') && outcome === 'none'
+}
+
+/** The error of a request whose deadline passes while it waits to be repeated after this reply. */
+export function overloadOf(reply: Reply | RequestFailure): ErrorValue {
+  const isPaced = typeof reply !== 'string' && reply.kind === 'error' && reply.error.reason === 'paced'
+  return isPaced ? { ...reply.error, code: 'OVERLOADED' } : memoryExhausted()
 }
 
 /** Reserves the reply of a first attempt. If this returns false, the request needs a `Backpressure`. */

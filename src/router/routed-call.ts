@@ -5,12 +5,11 @@ import {
   FlotillaError,
   isFromOlderStore,
   isLinearizableRead,
-  memoryExhausted,
   type Reply,
   type Request,
 } from '../protocol/index.ts'
 import type { RequestFailure } from '../transport/index.ts'
-import { Backpressure, tryReserveReply } from './backpressure.ts'
+import { Backpressure, overloadOf, tryReserveReply } from './backpressure.ts'
 import type { IdempotentRetry } from './idempotent-retry.ts'
 import { namingOlderStore } from './older-store.ts'
 import type { RoutingContext } from './routing-context.ts'
@@ -211,7 +210,7 @@ export class RoutedCall {
     }
     // A reply that arrives too late would waste the memory and bandwidth that the request has waited for.
     this.#attemptMs *= 2
-    const error = memoryExhausted()
+    const error = overloadOf(reply)
     this.#lastError = error
     this.#recordAttempt(store, { kind: 'error', error })
     void admitted.then((mayRetry) => (mayRetry ? this.#retryAfterBackoff() : this.#fail(error)))

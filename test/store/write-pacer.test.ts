@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FLOW } from '../../src/base/index.ts'
 import { encodeKvCommand } from '../../src/machine/index.ts'
+import type { FlotillaError } from '../../src/protocol/index.ts'
 import { systemClock } from '../../src/server/system.ts'
 import type { Store } from '../../src/store/index.ts'
 import { delay, poll } from '../../tools/dev/cluster/poll.ts'
@@ -64,6 +65,24 @@ for (const { callers, keys, backlogMs, fullness = 0, keysPerSecond } of [
       await Promise.all(writers)
     }))
 }
+
+test('a light writer passes a heavy one that fills the queue, whose error names the cause', () =>
+  TestCluster.with({ ...ONE_SHARD, stores: 1 }, async (cluster) => {
+    await cluster.client.put('first', '')
+    slowDown(cluster.store('s1')).msPerKey = 20
+    const { waitingBytesMax } = FLOW
+    const value = new Uint8Array(16_000)
+    const heavy = Array.from({ length: Math.ceil((2 * waitingBytesMax) / value.length) }, (_, i) =>
+      cluster.client.put(`app/users/${i}`, value, { timeout: 2_000 }).then(
+        () => undefined,
+        (error: FlotillaError) => error,
+      ),
+    )
+    await delay(100)
+    assert.ok((await durationOf(() => cluster.client.put('app/sessions/1', value))) < 200)
+    const overloads = (await Promise.all(heavy)).filter((error) => error?.code === 'OVERLOADED')
+    assert.deepEqual(new Set(overloads.map((error) => `${error?.reason} ${error?.outcome}`)), new Set(['paced none']))
+  }))
 
 test('a write is paced only if the backlog is long and a view covers its shard', () =>
   TestCluster.with(ONE_SHARD, async (cluster) => {

@@ -56,6 +56,7 @@ export type ErrorCode =
  * - `not-an-integer`: an increment found a value that is not a decimal safe integer.
  * - `out-of-range`: the result of an increment would violate `min` or `max`, or not be a safe integer.
  * - `memory`: other requests hold the memory budget of a store or gateway.
+ * - `paced`: writes arrive faster than a store can save the old values for a snapshot or backup.
  * - `machine-fault`: a command was rejected because of a bug in its machine, such as a `TypeError` or an endless loop.
  * - `lease-lost`: a write required a lock or a job's delivery that is no longer held.
  * - `rate-limit`: the token has exceeded its rate.
@@ -74,6 +75,7 @@ export const ERROR_REASONS = [
   'rate-limit',
   'cluster-replaced',
   'range-discarded',
+  'paced',
 ] as const
 
 export type ErrorReason = (typeof ERROR_REASONS)[number]

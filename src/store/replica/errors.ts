@@ -158,6 +158,13 @@ export function deferredForMemory(bytes: number): ErrorValue {
   return { ...memoryExhausted(), code: 'TIMEOUT', bytes }
 }
 
+/** Like `deferredForMemory`, for a write that has waited in the `WritePacer` or found its queue full. */
+export function deferredForPacing(shard: number, bytes: number): ErrorValue {
+  const message = `writes to shard ${shard} are paced, because the disk is slow to save the old values for a snapshot or backup`
+  const hint = 'Send fewer writes at once, allow a longer timeout, or close the snapshot.'
+  return errorValue('TIMEOUT', message, { reason: 'paced', outcome: 'none', shard, bytes, hint })
+}
+
 export function deadlinePassed(shard: number, outcome: 'none' | 'unknown'): ErrorValue {
   const message =
     outcome === 'none'

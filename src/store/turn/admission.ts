@@ -22,7 +22,7 @@ import { isCleanup, transactionStepOf } from '../../machine/index.ts'
 import type { ErrorValue, Reply, Request } from '../../protocol/index.ts'
 import type { DataKey } from '../../storage/index.ts'
 import { type AdmissionObserver, type Call, respondWithError, type Usage } from '../replica/call.ts'
-import { deadlinePassed, deferredForMemory, draining } from '../replica/errors.ts'
+import { deadlinePassed, deferredForMemory, deferredForPacing, draining } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ApplyReads } from './apply-reads.ts'
 import { CommandWindow } from './command-window.ts'
@@ -35,6 +35,8 @@ const UNMEASURED_KEYS_MAX = 16
 const WAIT_MS_MAX = 5_000
 /** Writes that stay in flight this long while the overlay has room lack a quorum, and leave the read window. */
 const STALLED_MS = 3_000
+/** Extra headroom for paced writes that will start soon, because a heavy writer keeps the queue full. */
+const SOON_HEADROOM = 0.5
 
 /** Waiting writes in arrival order, by tenant. The tenants are in the order of their turns. */
 type Lane = Map<string | undefined, Set<Write>>
@@ -112,8 +114,9 @@ export class Admission implements AdmissionObserver {
     const shard = this.#shards.get(replica) ?? new ShardQueue()
     this.#shards.set(replica, shard)
     const write: Write = { call, replica, shard, tenant, command, unmeasured: [], storedBytes: 0 }
-    if (isPaced && !this.#pacer.admit(write)) {
-      if (!this.#enqueue(write)) this.#pacer.remove(write)
+    const start = isPaced ? this.#pacer.admit(write) : 'now'
+    if (start !== 'now') {
+      if (!this.#enqueue(write, start === 'soon' ? SOON_HEADROOM : 0)) this.#pacer.remove(write)
       return false
     }
     for (const key of keys.length <= 1 ? keys : new Set(keys)) {
@@ -132,15 +135,21 @@ export class Admission implements AdmissionObserver {
   }
 
   /** Counts a write as waiting. Rejects it and returns false if its shard has too many. */
-  #enqueue(write: Write): boolean {
+  #enqueue(write: Write, extraHeadroom = 0): boolean {
     const { call, shard, tenant, command } = write
-    if (shard.waitingCost.remaining(tenant, FLOW.waitingBytesMax * FLOW.headroom[classOf(call, command.length)]) > 0) {
+    const headroom = FLOW.headroom[classOf(call, command.length)] + extraHeadroom
+    if (shard.waitingCost.remaining(tenant, FLOW.waitingBytesMax * headroom) > 0) {
       shard.waitingCost.add(tenant, FLOW.writeOverheadBytes + command.length)
       this.#waiting.add(write)
       return true
     }
-    respondWithError(call, deferralOf(write))
+    respondWithError(call, this.#deferralOf(write))
     return false
+  }
+
+  #deferralOf(write: Write): ErrorValue {
+    const bytes = Math.min(write.command.length + write.storedBytes, FLOW.retryWindowBytes)
+    return this.#pacer.holds(write) ? deferredForPacing(write.replica.group, bytes) : deferredForMemory(bytes)
   }
 
   onProposed(call: Call, index: number): void {
@@ -187,8 +196,9 @@ export class Admission implements AdmissionObserver {
   sweep(nowMs: number): void {
     for (const write of this.#waiting) {
       const { arrivedMs, deadlineMs } = write.call
-      if (nowMs - arrivedMs >= Math.min(WAIT_MS_MAX, (deadlineMs - arrivedMs) / 2))
-        respondWithError(this.#remove(write), deferralOf(write))
+      if (nowMs - arrivedMs < Math.min(WAIT_MS_MAX, (deadlineMs - arrivedMs) / 2)) continue
+      const deferral = this.#deferralOf(write)
+      respondWithError(this.#remove(write), deferral)
     }
     this.#toMeasure = this.#toMeasure.filter((write) => this.#waiting.has(write))
     if (this.#waiting.size > 0) this.#reads.schedule()
@@ -320,10 +330,6 @@ function laneOf({ call, shard, command, storedBytes }: Write): Lane | undefined 
 function charge(call: Call, usage: Usage, amount: number): void {
   usage.amount += amount
   call.charge = { usage, amount, next: call.charge }
-}
-
-function deferralOf({ command, storedBytes }: Write): ErrorValue {
-  return deferredForMemory(Math.min(command.length + storedBytes, FLOW.retryWindowBytes))
 }
 
 /** A decision has priority at any size, because its transaction holds locks while it waits. */

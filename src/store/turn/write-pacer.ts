@@ -5,18 +5,23 @@
  *
  * It is fair queueing by the number of keys:
  *
- * 1. A write to a shard that a view covers belongs to a *flow*: the similar writes of one tenant to that shard.
+ * 1. A write to a shard that a view covers belongs to a *flow*: one tenant's writes of similar size to that shard.
  * 2. It starts if its flow has little debt, and adds its keys to the debt. Otherwise it waits in the flow.
  * 3. The flows share the rate at which pre-images are saved equally, to repay their debts. An idle flow is forgotten.
  *
- * A light flow therefore never waits, however many writes the others have queued. A window of writes in flight would not
- * do, because a write completes when it is applied, long before its pre-images are read.
+ * A light flow therefore never waits, however many writes the others have queued. Keys do not select the flow, so a
+ * writer gains nothing by varying them. A light writer that shares its flow with a heavy one waits for a few of the
+ * other's writes if its keys stand out (`paced-queue.ts`), and otherwise as long as the heavy writer.
+ *
+ * A window of writes in flight would not do, because a write completes when it is applied, long before its pre-images
+ * are read.
  */
 import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'
-import { type Clock, FLOW, fnv1a, type Timer } from '../../base/index.ts'
+import { type Clock, FLOW, present, type Timer } from '../../base/index.ts'
 import { commandKeys, isRangeDelete } from '../../machine/index.ts'
 import type { DataStore } from '../../storage/index.ts'
 import type { Replica } from '../replica/replica.ts'
+import { PacedQueue } from './paced-queue.ts'
 
 /** Debts are repaid at this interval. */
 const STEP_MS = 10
@@ -30,10 +35,8 @@ const SLOWDOWN_MAX = 1.5
 /** A nearly full overlay is left to the light flows. The backlog was underestimated, or pacing started late. */
 const NEARLY_FULL = 0.75
 const NEARLY_FULL_SLOWDOWN = 8
-/** The first word of a key, which usually names its namespace or kind of record. */
-const KEY_PREFIX = /^[a-z]{0,16}/i
-/** Prefixes are hashed, because each flow starts a write without waiting, and keys may be random. */
-const PREFIX_FLOWS = 16
+/** A write with fewer than this many ahead of it in its lane will start soon. */
+const SHORT_LANE_WRITES = 64
 
 export interface PacedWrite {
   readonly replica: Replica
@@ -43,8 +46,7 @@ export interface PacedWrite {
 
 interface Flow<Write> {
   debtKeys: number
-  /** In arrival order, with the number of their keys. */
-  readonly waiting: Map<Write, number>
+  readonly waiting: PacedQueue<Write>
 }
 
 type Data = Pick<DataStore, 'preImageBacklogMs' | 'preImageMsPerKey' | 'isInView' | 'overlayFullness'>
@@ -54,7 +56,7 @@ export class WritePacer<Write extends PacedWrite> {
   readonly #clock: Clock
   readonly #start: (write: Write) => void
   readonly #flows = new Map<string, Flow<Write>>()
-  readonly #flowOf = new Map<Write, Flow<Write>>()
+  readonly #waiting = new Map<Write, { readonly flow: Flow<Write>; readonly keys: number }>()
   /** Caches `isInView` for one step. */
   readonly #isInView = new Map<Replica, boolean>()
   #pacedUntilMs = Number.NEGATIVE_INFINITY
@@ -81,26 +83,25 @@ export class WritePacer<Write extends PacedWrite> {
     return group !== PLACEMENT_SHARD && this.#data.isInView(shard)
   }
 
-  /** Returns whether the write may start now. Otherwise it waits for `start`, unless it is removed. */
-  admit(write: Write): boolean {
+  /** Unless the write may start `now`, it waits for `start` or until it is removed. */
+  admit(write: Write): 'now' | 'soon' | 'later' {
     const keys = commandKeys(write.command)
-    const flow = this.#flow(flowName(write, keys))
+    const flow = this.#flow(flowName(write, keys.length))
     if (flow.waiting.size === 0 && flow.debtKeys * this.#msPerKeyOfFlow(this.#clock.nowMs()) <= BURST_MS) {
       flow.debtKeys += keys.length
-      return true
+      return 'now'
     }
-    flow.waiting.set(write, keys.length)
-    this.#flowOf.set(write, flow)
-    return false
+    this.#waiting.set(write, { flow, keys: keys.length })
+    return flow.waiting.add(write, keys[0] ?? '') < SHORT_LANE_WRITES ? 'soon' : 'later'
   }
 
   /** Adds the keys of a range delete, which are known only once it has been applied. */
   charge(write: PacedWrite, keys: number): void {
-    this.#flow(flowName(write, [])).debtKeys += keys
+    this.#flow(flowName(write, keys)).debtKeys += keys
   }
 
   #flow(name: string): Flow<Write> {
-    const flow = this.#flows.get(name) ?? { debtKeys: 0, waiting: new Map() }
+    const flow = this.#flows.get(name) ?? { debtKeys: 0, waiting: new PacedQueue() }
     this.#flows.set(name, flow)
     if (this.#timer === undefined) this.#arm(this.#clock.nowMs())
     return flow
@@ -108,8 +109,12 @@ export class WritePacer<Write extends PacedWrite> {
 
   /** Does nothing if the write is not waiting. */
   remove(write: Write): void {
-    this.#flowOf.get(write)?.waiting.delete(write)
-    this.#flowOf.delete(write)
+    this.#waiting.get(write)?.flow.waiting.remove(write)
+    this.#waiting.delete(write)
+  }
+
+  holds(write: Write): boolean {
+    return this.#waiting.has(write)
   }
 
   stop(): void {
@@ -141,12 +146,13 @@ export class WritePacer<Write extends PacedWrite> {
     for (const [name, flow] of this.#flows) {
       flow.debtKeys = Math.max(0, flow.debtKeys - repaidKeys)
       if (flow.debtKeys === 0 && flow.waiting.size === 0) this.#flows.delete(name)
-      for (const [write, keys] of flow.waiting) {
+      for (let write = flow.waiting.next; write !== undefined; write = flow.waiting.next) {
         // A former leader redirects its writes at once.
         const leads = write.replica.isLeader && !write.replica.isRetired
         if (leads && flow.debtKeys * msPerKey > BURST_MS) break
-        if (leads) flow.debtKeys += keys
-        this.remove(write)
+        if (leads) flow.debtKeys += present(this.#waiting.get(write), 'a waiting write').keys
+        flow.waiting.shift()
+        this.#waiting.delete(write)
         started.push(write)
       }
     }
@@ -158,12 +164,8 @@ export class WritePacer<Write extends PacedWrite> {
   }
 }
 
-/** Callers without a token cannot be told apart, so batches are divided by their size, and single writes by their key. */
-function flowName({ replica, tenant = '', command }: PacedWrite, keys: readonly string[]): string {
-  if (isRangeDelete(command)) return `${replica.group} range ${tenant}`
-  const kind =
-    keys.length > 1
-      ? `size ${Math.floor(Math.log10(keys.length))}`
-      : `prefix ${fnv1a(KEY_PREFIX.exec(keys[0] ?? '')?.[0] ?? '') % PREFIX_FLOWS}`
+/** Writes are divided by size, so that a small one does not wait for the debt of a large batch. */
+function flowName({ replica, tenant = '', command }: PacedWrite, keys: number): string {
+  const kind = isRangeDelete(command) ? 'range' : keys > 1 ? Math.floor(Math.log10(keys)) : 'single'
   return `${replica.group} ${kind} ${tenant}`
 }

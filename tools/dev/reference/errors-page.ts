@@ -9,6 +9,7 @@ const REASONS: Readonly<Record<NonNullable<ErrorValue['reason']>, string>> = {
   'not-an-integer': 'the value to increment is not a decimal integer.',
   'out-of-range': 'an increment would exceed its bounds.',
   memory: "the store's memory budget is in use.",
+  paced: 'writes arrive faster than the store can save the old values for a snapshot or backup.',
   'machine-fault': 'an application state machine has a programming error.',
   'cluster-replaced': 'the call began in a cluster that another one has since replaced.',
   'lease-lost': 'the caller no longer holds its lock or job.',
