@@ -72,13 +72,13 @@ test('a light writer passes a heavy one that fills the queue, whose error names 
     slowDown(cluster.store('s1')).msPerKey = 20
     const { waitingBytesMax } = FLOW
     const value = new Uint8Array(16_000)
-    const heavy = Array.from({ length: Math.ceil((2 * waitingBytesMax) / value.length) }, (_, i) =>
+    const heavy = Array.from({ length: Math.ceil((3 * waitingBytesMax) / value.length) }, (_, i) =>
       cluster.client.put(`app/users/${i}`, value, { timeout: 2_000 }).then(
         () => undefined,
         (error: FlotillaError) => error,
       ),
     )
-    await delay(100)
+    await delay(5)
     assert.ok((await durationOf(() => cluster.client.put('app/sessions/1', value))) < 200)
     const overloads = (await Promise.all(heavy)).filter((error) => error?.code === 'OVERLOADED')
     assert.deepEqual(new Set(overloads.map((error) => `${error?.reason} ${error?.outcome}`)), new Set(['paced none']))
