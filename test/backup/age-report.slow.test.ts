@@ -68,6 +68,8 @@ test('a schedule that has never succeeded is overdue, even if its location is un
   writeFileSync(`${folder}/file`, '')
   assertExit(await run(['-e', source.url, 'backup', `${folder}/file/below`, '--report', '1d']), EXIT.failed)
   assert.deepEqual(await status(), { hours: [30 * 24], isStale: true })
+  const { stdout } = await run(['-e', source.url, 'status', '-o', 'table'])
+  assert.match(stdout, /^backup .*below, no recent restore point is known$/m)
 })
 
 test('--every reports the newest backup before the next is due', async (t) => {
@@ -86,4 +88,7 @@ test('a report that is denied causes a warning, and an unusable interval an erro
   assert.match(ran.stderr, /^warning: .*PERMISSION_DENIED/)
   for (const flags of ['--report', '--report 8d', '--every 30d --report', '--report daily', '--continuous --report 1h'])
     assertExit(await backup(flags), EXIT.usage)
+  const misplaced = await run(['-e', source.url, 'backup', '--every', '1d', '--report', temporaryFolder(t)])
+  assertExit(misplaced, EXIT.usage)
+  assert.match(misplaced.stderr, /put it before --report/)
 })

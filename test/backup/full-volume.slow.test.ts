@@ -90,13 +90,17 @@ test('a backup that runs out of space', async (t) => {
     if (folder === undefined) return
     for (let round = 0; round < 3; round++) assertExit(await backup(folder, ['--keep', '7']), 0)
     const before = readdirSync(folder)
-    const failed = await backup(folder, ['--keep', '7', '--adopt', 'former'])
+    const flags = '--timeout 20s --rate 1GiB --concurrency 2 --report 1d --adopt former'
+    const failed = await backup(folder, ['--keep', '7', ...flags.split(' ')])
     assertExit(failed, EXIT.failed)
     assert.deepEqual(readdirSync(folder), before)
     for (const text of ['DISK_FULL', ...before]) assert.ok(failed.stderr.includes(text), failed.stderr)
     const suggested = /try: flotilla (backup .*?) {4}/.exec(failed.stderr)?.[1] ?? ''
-    assert.match(suggested, / --adopt former --keep 2\b/)
-    assert.equal(JSON.parse((await run(suggested.split(' '))).stdout).removed, 2)
+    const repeated = '--timeout 20s --rate 1GiB --format binary --concurrency 2 --report 1d --adopt former'
+    assert.equal(suggested, `backup ${folder} ${repeated} --keep 2 -e ${source.url}`)
+    const retried = await run(suggested.split(' '))
+    assert.equal(JSON.parse(retried.stdout).removed, 2)
+    assert.match(retried.stderr, /deleted 1 backup beyond/)
     assertExit(await backup(folder), 0)
     fill(folder)
     assert.equal(JSON.parse((await backup(folder, ['--keep', '1'])).stdout).removed, 3)
@@ -144,6 +148,37 @@ test('a backup that runs out of space', async (t) => {
     for (let round = 0; round < 3; round++) assertExit(await backup(folder, ['--incremental']), 0)
     fill(folder, BACKUP_BYTES / 2)
     await assertNothingDeleted(folder, () => backup(folder, ['--keep', '1']))
+  })
+
+  await t.test('keeps incremental backups that hold little besides their base, and lists their size', async (t) => {
+    const folder = smallVolume(t)
+    if (folder === undefined) return
+    const growing = await startFlotilla(t)
+    await growing.client.put('key', randomBytes(BACKUP_BYTES))
+    const incremental = (keep: string) => run(['-e', growing.url, 'backup', folder, '--incremental', '--keep', keep])
+    for (let round = 0; round < 4; round++) {
+      await growing.put('round', `${round}`)
+      assertExit(await incremental('7'), 0)
+    }
+    for (const key of ['a', 'b', 'c']) await growing.client.put(key, randomBytes(BACKUP_BYTES))
+    for (const keep of ['7', '1']) {
+      const stderr = await assertNothingDeleted(folder, () => incremental(keep))
+      assert.equal(stderr.match(/\(\d{3}(\.\d)? KiB/g)?.length, 4, stderr)
+    }
+  })
+
+  await t.test('suggests backup-verify instead of --keep if the newest backup is corrupt', async (t) => {
+    const folder = smallVolume(t)
+    if (folder === undefined) return
+    for (let round = 0; round < 3; round++) assertExit(await backup(folder), 0)
+    const newest = `${folder}/${readdirSync(folder).sort().at(-1)}`
+    const file = readdirSync(newest).find((name) => name.endsWith('.chunks'))
+    writeFileSync(`${newest}/${file}`, 'corrupt', { flag: 'r+' })
+    for (const keep of ['7', '1'])
+      assert.match(
+        await assertNothingDeleted(folder, () => backup(folder, ['--keep', keep])),
+        /try: flotilla backup-verify/,
+      )
   })
 
   await t.test('does not blame a nearly full volume for another failure', async (t) => {

@@ -7,7 +7,7 @@ import { openStorage } from '../../tools/backup/storage/open-storage.ts'
 import { EXIT } from '../../tools/cli/index.ts'
 import { startStore } from '../server/running-store.ts'
 import { ROOT } from '../support/places.ts'
-import { clock, run } from '../tools/run.ts'
+import { clock, type RunOptions, run } from '../tools/run.ts'
 import { startFlotilla, temporaryFolder } from '../transfer/databases.ts'
 import { startProxy } from '../transfer/intercepting-proxy.ts'
 import { assertExit } from '../transfer/target.ts'
@@ -57,6 +57,52 @@ test('a renamed copy of a data directory changes nothing in the folder until it 
   assertExit(await run(['-e', copy.base, 'backup', folder, '--adopt', 'prod']), 0)
   assert.equal(JSON.parse((await run(['-e', copy.base, 'backup', folder, '--keep', '1'])).stdout).removed, 3)
   await copy.node.stop()
+})
+
+test('a backup under another name is neither reported nor silently restored as its own', async (t) => {
+  const source = await startFlotilla(t)
+  await source.put('key', 'value')
+  const folder = temporaryFolder(t)
+  const identity = (await (await fetch(`${source.url}/identity`)).json()) as { name: string }
+  let isFailing = false
+  const proxy = await startProxy(t, source, (url) =>
+    url === '/identity' ? { json: identity } : isFailing && url.includes('snapshot') && 'deny',
+  )
+  const runAs = (name: string, command: string, flags: string, options: RunOptions = {}) => {
+    identity.name = name
+    return run(['-e', proxy.url, command, folder, ...flags.split(' ')], options)
+  }
+  const isStale = async () => (await (await fetch(`${source.url}/admin/status`)).text()).includes('backup-stale')
+
+  assertExit(await runAs('copy', 'backup', '--keep 1'), 0)
+  isFailing = true
+  assertExit(await runAs('prod', 'backup', '--report 1d --adopt copy'), EXIT.failed)
+  assert.equal(await isStale(), true)
+  isFailing = false
+  // A copy of a cluster also holds the original's report.
+  for (const flags of ['--report 1d', '--every 1d --report']) {
+    assertExit(await runAs('copy', 'backup', '--report 1d'), 0)
+    assert.equal(await isStale(), false)
+    assertExit(await runAs('prod', 'backup', flags), EXIT.precondition)
+    assert.equal(await isStale(), true)
+  }
+
+  const restore = async (name: string) => (await runAs(name, 'restore', '--overwrite --dry-run')).stderr
+  assert.match(await restore('prod'), /^warning: .*cluster copy.*named prod/)
+  assert.equal(await restore('copy'), '')
+
+  let stop = (): void => {}
+  const adopted = await runAs('prod', 'backup', '--every 1d --report --adopt copy', {
+    onSignal: (handler) => {
+      stop = () => handler('SIGINT')
+    },
+    onOutput: () => {
+      stop()
+      stop = () => {}
+    },
+  })
+  assertExit(adopted, EXIT.interrupted)
+  assert.deepEqual([await isStale(), await restore('prod')], [false, ''])
 })
 
 test('the owner of a repository', async (t) => {

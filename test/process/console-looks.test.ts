@@ -220,6 +220,7 @@ describe('console legibility', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT 
   for (const [name, changes, expected] of [
     ['no backup', {}, /–\s+no backup reported$/],
     ['a stale backup', { backups: [old], findings }, /1 d 2 h\s+stale, in\s+s3:\/\/<b>bucket<\/b>$/],
+    ['a failed first backup', { backups: [{ ...old, ageSeconds: 30 * 86_400 }], findings }, /^none\s+stale, in/],
     ['a stale and a recent backup', { backups: [old, recent], findings }, /\d s\s+newest, in\s+\/backups$/],
   ] satisfies [string, Partial<Status>, RegExp][]) {
     it(`shows the age of the newest restore point: ${name}`, async (t) => {

@@ -111,6 +111,18 @@ test('the commands for the other members yield the same access settings', async 
   )
 })
 
+test('the commands for remote members keep TLS, and name the certificate as a per-store value', async (t) => {
+  for (const [words, named] of [
+    ['--set gateway.tls.certFile=/a.crt --set gateway.tls.keyFile=/a.key', /own .*tls\.certFile, .*tls\.keyFile;/],
+    ['--set gateway.tls={"certFile":"/a.crt","keyFile":"/a.key"}', /own .*gateway\.tls;/],
+  ] as const) {
+    const flags = `--bootstrap s1,s2 --listen 10.0.0.1:8080 --token-hash ${HASH} --dry-run ${words}`
+    const { others, notes } = JSON.parse((await run(['init', `${folderOf(t)}/s1.yaml`, ...flags.split(' ')])).stdout)
+    assert.match(others[0], /a\.crt.*a\.key/)
+    assert.match(notes.join(), named)
+  }
+})
+
 test('the commands for the other members name secrets and per-store values without printing them', async (t) => {
   const cases = [
     ['--nats nats://u:hidden@127.0.0.1', '--nats NATS_SERVERS'],

@@ -3,7 +3,8 @@ import path from 'node:path'
 import { BACKUP_STATUS_PREFIX, BACKUP_STATUS_TTL_SECONDS, type BackupStatus } from '../../src/base/index.ts'
 import { CliError, EXIT, printable, type Session, write } from '../cli/index.ts'
 import { type Put, sendBatch, throwFirstFailure, writeBatch } from '../transfer/batches.ts'
-import { clusterIds, sharesId } from '../transfer/identity.ts'
+import { identifyCluster, matchesName, sharesId } from '../transfer/identity.ts'
+import type { FolderOwner } from './folder-owner.ts'
 import { backupsOf, type Complete } from './folders.ts'
 import { ignoreOperational } from './lease.ts'
 import type { Manifest } from './manifest.ts'
@@ -28,13 +29,15 @@ export function statusPut(key: string, status: BackupStatus): Put {
 export class AgeReport {
   readonly #session: Session
   readonly #folder: Storage
+  readonly #owner: FolderOwner
   readonly #intervalSeconds: number
   readonly #location: string
   readonly #key: string
 
-  constructor(session: Session, folder: Storage, intervalMs: number) {
+  constructor(session: Session, folder: Storage, owner: FolderOwner, intervalMs: number) {
     this.#session = session
     this.#folder = folder
+    this.#owner = owner
     this.#intervalSeconds = intervalMs / 1000
     // Each spelling of a path must yield the same key. An S3 location is normalised already.
     this.#location = folder.isLocal ? path.resolve(folder.location) : folder.location
@@ -55,8 +58,9 @@ export class AgeReport {
   }
 
   /**
-   * Reports the folder's newest backup, unless the cluster has a report already, which ages by itself. Otherwise a schedule
-   * that never succeeds would stay unknown. An empty folder is reported only after a failure.
+   * Reports the cluster's newest backup in the folder, unless it has a report already, which ages by itself. Otherwise a
+   * schedule that never succeeds would stay unknown. An empty folder is reported only after a failure. A folder that another
+   * name owns is always reported as empty: an existing report may have been copied with the cluster, or its backup deleted.
    */
   register(state: 'starting' | 'failed'): Promise<void> {
     return this.#register(state).catch(this.#warn)
@@ -64,14 +68,17 @@ export class AgeReport {
 
   async #register(state: 'starting' | 'failed'): Promise<void> {
     const untilMs = this.#session.context.clock.nowMs() + LOOKUP_MS
-    const ids = await clusterIds(this.#session, untilMs)
+    const { ids, name } = await identifyCluster(this.#session, untilMs)
     const results = await sendBatch(this.#session, [{ kind: 'get', key: this.#key }], { untilMs })
     throwFirstFailure(results)
     const [found] = results
+    const isRefused = await this.#owner.refuses({ ids, name }).catch(ignoreOperational)
+    if (isRefused) return await this.#send(ids, BACKUP_STATUS_TTL_SECONDS, 0)
     // A restore can bring the report of another cluster.
     const reported = parseJson<BackupStatus>(found?.ok && found.value ? Buffer.from(found.value) : undefined)?.cluster
     if (Array.isArray(reported) && sharesId(reported, ids)) return
-    const newest = (await backupsOf(this.#folder, ids).catch(ignoreOperational))?.at(-1)
+    const backups = await backupsOf(this.#folder, ids).catch(ignoreOperational)
+    const newest = backups?.findLast(({ manifest }) => matchesName(manifest.clusterName, name))
     const ageSeconds = newest && this.#ageSeconds(newest.manifest)
     // A time in the future proves nothing about the age.
     if (ageSeconds !== undefined && ageSeconds >= 0) await this.#send(ids, ageSeconds, 0)

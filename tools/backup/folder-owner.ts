@@ -3,12 +3,13 @@
  *
  * Manifests, checkpoints and restore points record the name. Among those with this cluster's ids, the newest name owns the
  * repository. A cluster of another name writes nothing there: one backup would make it the owner, and a restore would choose
- * that backup. `--adopt` does exactly this after a real rename. It takes the former name, so that it is harmless if it stays
- * in a schedule that is later copied. Clusters with other ids may share a folder, because `--keep` tells them apart.
+ * that backup. `--adopt` does exactly this after a real rename, or after a copy has claimed a repository without a name. It
+ * takes the owner's name, so that it is harmless if it stays in a schedule that is later copied. Clusters with other ids may
+ * share a folder, because `--keep` tells them apart.
  */
 import { CliError, EXIT, printable, type Session, shellWord } from '../cli/index.ts'
 import { withRetries } from '../cli/retry.ts'
-import { type Cluster, identifyCluster, sharesId } from '../transfer/identity.ts'
+import { type Cluster, identifyCluster, matchesName, sharesId } from '../transfer/identity.ts'
 import { readCheckpoint } from './checkpoint.ts'
 import { backupsIn } from './folders.ts'
 import { Log, timeOf } from './log/log.ts'
@@ -16,42 +17,54 @@ import type { Manifest } from './manifest.ts'
 import { requestAll } from './storage/read-ahead.ts'
 import { type Storage, StorageError } from './storage/storage.ts'
 
-/** The name that the gateway of `openStore` reports. The store receives a real one when it grows into a cluster. */
-const STANDALONE = 'embedded'
-
 type Claim = Pick<Manifest, 'takenAt' | 'cluster' | 'clusterName'>
 
 export class FolderOwner {
   readonly #repository: Storage
-  readonly adopted: string | undefined
+  readonly #adopted: string | undefined
 
-  /** `adopted` is the former name of a renamed cluster. */
+  /** `adopted` is the name from which the cluster may take the repository over. */
   constructor(repository: Storage, adopted?: string) {
     this.#repository = repository
-    this.adopted = adopted
+    this.#adopted = adopted
   }
 
   /** Returns the cluster, with the name to record. Rejects with PRECONDITION_FAILED if another name owns the repository. */
   async verify(session: Session): Promise<Cluster> {
-    const log = new Log(this.#repository)
-    const series = await Promise.all(
-      [backupClaims(this.#repository), backupClaims(log.bases), pointClaims(log)].map(unlessDenied),
-    )
+    const series = await claimsIn(this.#repository)
     const { ids, name } = await withRetries(session, (untilMs) => identifyCluster(session, untilMs))
-    // Each series is in sequence, but only the clock orders one against another.
-    const named = series.flatMap((claims) => newestNamed(claims, ids) ?? [])
-    const newest = named.sort((one, other) => Date.parse(one.takenAt) - Date.parse(other.takenAt)).at(-1)
-    return { ids, name: this.admit(newest?.clusterName, name) }
+    return { ids, name: this.admit(ownerOf(series, ids), name) }
+  }
+
+  /** Returns whether `verify` rejects this cluster. */
+  async refuses({ ids, name }: Cluster): Promise<boolean> {
+    return !this.#accepts(ownerOf(await claimsIn(this.#repository), ids), name)
   }
 
   /** Returns the name to record, or throws like `verify`. An older gateway reports none, which preserves the owner's. */
   admit(owner: string | undefined, name: string | undefined): string | undefined {
     if (owner === undefined || name === undefined) return name ?? owner
-    if ([name, STANDALONE, this.adopted].includes(owner)) return name
+    if (this.#accepts(owner, name)) return name
     const message = `${this.#repository.location} holds the backups of cluster ${owner}, but this cluster is named ${name}`
-    const hint = `give a copy of a cluster its own location; if the cluster was renamed, repeat the command once with --adopt ${shellWord(owner)}`
+    const adopt = `repeat the command once with --adopt ${shellWord(owner)}`
+    const hint = `if this cluster is a copy, give it its own location. If it was renamed, or if it is the original and its copy ${owner} has written here, ${adopt}`
     throw new CliError(EXIT.precondition, 'PRECONDITION_FAILED', printable(message), [], printable(hint))
   }
+
+  #accepts(owner: string | undefined, name: string | undefined): boolean {
+    return matchesName(owner, name) || owner === this.#adopted
+  }
+}
+
+function claimsIn(repository: Storage): Promise<Claim[][]> {
+  const log = new Log(repository)
+  return Promise.all([backupClaims(repository), backupClaims(log.bases), pointClaims(log)].map(unlessDenied))
+}
+
+/** Each series is in sequence, but only the clock orders one against another. */
+function ownerOf(series: readonly Claim[][], ids: readonly string[]): string | undefined {
+  const named = series.flatMap((claims) => newestNamed(claims, ids) ?? [])
+  return named.sort((one, other) => Date.parse(one.takenAt) - Date.parse(other.takenAt)).at(-1)?.clusterName
 }
 
 /** Stores are replaced over time, so each claim links the cluster to earlier ids. */

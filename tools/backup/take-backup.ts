@@ -1,14 +1,16 @@
 /** One run of `flotilla backup`: it verifies the folder's owner, takes the lease, writes a backup and prunes the others. */
 import { type Session, write } from '../cli/index.ts'
 import type { Complete } from './folders.ts'
-import { explainFullFolder, isVolumeFull, makeRoom, mostToKeep } from './full-volume.ts'
+import { explainFullFolder, isVolumeFull, planRoom } from './full-volume.ts'
 import type { Claimant } from './lease.ts'
 import { prune } from './retention.ts'
-import { type BackupOptions, backupCommand, leaseFolder, writeBackup } from './write-backup.ts'
+import { type BackupOptions, leaseFolder, writeBackup } from './write-backup.ts'
 
 interface RunOptions extends BackupOptions {
   readonly claimant: Claimant
   readonly keep: number | undefined
+  /** Repeats this run, except for `--keep`. */
+  readonly command: string
 }
 
 export interface Taken extends Complete {
@@ -17,11 +19,12 @@ export interface Taken extends Complete {
 }
 
 export async function takeBackup(session: Session, options: RunOptions): Promise<Taken> {
-  const { folder, owner, keep } = options
+  const { folder, owner, keep, command } = options
+  const resumeCommand = keep === undefined ? command : `${command} --keep ${keep}`
   const { ids } = await owner.verify(session)
   for (let removed = 0; ; ) {
     try {
-      const taken = await writeAndPrune(session, options)
+      const taken = await writeAndPrune(session, { ...options, resumeCommand })
       if (await folder.volume?.isNearlyFull(folder.location)) {
         const advice = 'a store on the same disk may reject writes. Enlarge it, or lower --keep'
         await write(session.context.stderr, `warning: the volume of ${folder.location} is nearly full, so ${advice}\n`)
@@ -29,14 +32,18 @@ export async function takeBackup(session: Session, options: RunOptions): Promise
       return { ...taken, removed: removed + taken.removed }
     } catch (error) {
       if (!isVolumeFull(error)) throw error
-      const keepMax = await mostToKeep(session, folder, ids, options.isIncremental)
-      const mayHelp = keep !== undefined && keep <= keepMax && removed === 0
-      removed = mayHelp ? await makeRoom(session, folder, ids, keep) : 0
-      if (removed === 0) throw await explainFullFolder(error, folder, keepMax, backupCommand(options))
-      const action = `deleted ${removed} backups beyond --keep ${keep}, and restarting the backup`
+      const room = await planRoom(session, options, ids)
+      const mayHelp = room.kind === 'prune' && keep !== undefined && keep <= room.keepMax && removed === 0
+      removed = mayHelp ? (await prune(folder, room.newest, keep)).removed : 0
+      if (removed === 0) throw await explainFullFolder(error, folder, room, command)
+      const action = `deleted ${backupCount(removed)} beyond --keep ${keep}, and restarting the backup`
       await write(session.context.stderr, `warning: the volume is full; ${action}\n`)
     }
   }
+}
+
+function backupCount(count: number): string {
+  return `${count} ${count === 1 ? 'backup' : 'backups'}`
 }
 
 async function writeAndPrune(session: Session, options: RunOptions): Promise<Taken> {
@@ -48,7 +55,7 @@ async function writeAndPrune(session: Session, options: RunOptions): Promise<Tak
     if (keep === undefined) return { ...made, removed: 0 }
     const { removed, foreign } = await prune(folder, made, keep)
     if (foreign.length > 0) {
-      const kept = `${foreign.length} backups of another or unidentified cluster, such as ${foreign[0]}`
+      const kept = `${backupCount(foreign.length)} of another or unidentified cluster, such as ${foreign[0]}`
       await write(session.context.stderr, `warning: --keep does not delete ${kept}\n`)
     }
     // A successor may have pruned this backup.

@@ -5,7 +5,7 @@
  */
 
 import type { SnapshotDocument } from '../../src/gateway/documents/index.ts'
-import { CliError, EXIT, type Session, shellWord, write } from '../cli/index.ts'
+import { CliError, EXIT, type Session, write } from '../cli/index.ts'
 import { withRetries } from '../cli/retry.ts'
 import { estimateBytes } from '../cli/shard-ranges.ts'
 import { programVersion } from '../commands/version.ts'
@@ -37,6 +37,8 @@ export interface BackupOptions extends CopyOptions {
   readonly isIncremental: boolean
   /** Never resumes, so that the snapshot is later than the call. */
   readonly isFresh?: boolean
+  /** The command to suggest if the backup fails and can be resumed. */
+  readonly resumeCommand?: string
 }
 
 /** Acquires the right to write and delete the backups of `folder`. The lease file is `name` in `parent`. */
@@ -277,14 +279,8 @@ async function abandon(session: Session, backup: Storage, snapshot: SnapshotDocu
   await closeSnapshot(session, snapshot)
 }
 
-/** Adds the command that resumes the backup. */
-function withResumeCommand(error: CliError, options: BackupOptions): CliError {
-  const next = `${backupCommand(options)}    resumes if run within a minute`
+function withResumeCommand(error: CliError, { resumeCommand }: BackupOptions): CliError {
+  if (resumeCommand === undefined) return error
+  const next = `${resumeCommand}    resumes if run within a minute`
   return new CliError(error.exitCode, error.code, error.message, [next], error.hint)
-}
-
-export function backupCommand({ folder, format, isIncremental, owner }: BackupOptions): string {
-  const adopt = owner.adopted === undefined ? '' : ` --adopt ${shellWord(owner.adopted)}`
-  const flags = `${isIncremental ? ' --incremental' : ''}${format === 'binary' ? ' --format binary' : ''}`
-  return `flotilla backup ${shellWord(folder.location)}${flags}${adopt}`
 }

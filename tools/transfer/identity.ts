@@ -28,6 +28,14 @@ export interface Cluster {
   readonly name: string | undefined
 }
 
+/** The name that the gateway of `openStore` reports. The store receives a real one when it grows into a cluster. */
+const STANDALONE = 'embedded'
+
+/** Returns whether a backup that recorded this name may come from the cluster that now has `name`. */
+export function matchesName(recorded: string | undefined, name: string | undefined): boolean {
+  return name === undefined || [undefined, name, STANDALONE].includes(recorded)
+}
+
 export async function identifyCluster(session: Session, untilMs?: number): Promise<Cluster> {
   type Document = { identity?: string; name?: string; incarnations: string[] }
   try {

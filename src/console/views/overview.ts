@@ -26,6 +26,8 @@ const EVENTS_SHOWN = 12
 /** One move emits about fifty events, which become a single row. */
 const EVENTS_LOADED = 300
 const OPERATORS_SHOWN = 5
+/** The age that a backup reports if it has no restore point; see `base/backup-status.ts`. */
+const NO_BACKUP_AGE_SECONDS = 30 * 86_400
 
 export function openOverview(context: Context): Page {
   return new Overview(context)
@@ -268,7 +270,7 @@ function restorePointFigure({ value: status, ageSeconds = 0 }: Loaded<Status>): 
   const name = 'Restore point age'
   const [newest] = [...(status?.backups ?? [])].sort((a, b) => a.ageSeconds - b.ageSeconds)
   if (newest === undefined) return figure(name, '–', status === undefined ? 'unknown' : 'no backup reported')
-  const age = span(newest.ageSeconds + ageSeconds)
+  const age = newest.ageSeconds < NO_BACKUP_AGE_SECONDS ? span(newest.ageSeconds + ageSeconds) : 'none'
   const location = h('span.location', { title: visible(newest.location) }, visible(newest.location))
   return status?.findings?.some(({ code, subject }) => code === 'backup-stale' && subject === newest.location)
     ? figure(name, h('span.stale', age), ['stale, in ', location])

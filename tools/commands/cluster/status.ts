@@ -1,5 +1,6 @@
 /** `flotilla status`: a summary of the cluster's health. */
 import type { Command } from 'commander'
+import { BACKUP_STATUS_TTL_SECONDS } from '../../../src/base/index.ts'
 import type { StatusDocument, StoreNetworkDocument } from '../../../src/gateway/documents/index.ts'
 import { callAdmin } from '../../cli/admin.ts'
 import {
@@ -122,7 +123,7 @@ function statusTable(status: Status): string {
     ]),
     ...(status.backups ?? []).map(({ location, ageSeconds }): [string, string] => [
       'backup',
-      `${printable(location)}, newest restore point ${ageSeconds} s old`,
+      `${printable(location)}, ${ageSeconds < BACKUP_STATUS_TTL_SECONDS ? `newest restore point ${ageSeconds} s old` : 'no recent restore point is known'}`,
     ]),
     ['version', printable(status.version)],
   ])

@@ -4,7 +4,7 @@
  */
 import { type Config, SETTINGS, settingFromText } from '../../../src/server/config/index.ts'
 import { shellWord } from '../../cli/index.ts'
-import { type InitFlags, pairOf } from './init-settings.ts'
+import { type InitFlags, pairOf, textsOf } from './init-settings.ts'
 
 export interface OtherMembers {
   /** The arguments of `init` for each member. */
@@ -16,6 +16,8 @@ export interface OtherMembers {
 /** The commands set these themselves. */
 const GENERATED = ['store.id', 'gateway.listen']
 const PER_STORE = /^(store\.dir|store\.labels|storage\.logDir|gateway\.advertise)(\.|$)/
+/** These are repeated, because a member without them would serve plaintext. */
+const CERTIFICATE = /^gateway\.tls(\.certFile|\.keyFile)?$/
 
 export function otherMembers(config: Config, file: string, flags: InitFlags): OtherMembers {
   const { cluster, store, gateway } = config
@@ -25,6 +27,11 @@ export function otherMembers(config: Config, file: string, flags: InitFlags): Ot
   const { host, port, text } = gateway.listen
   const isHere = host === 'localhost' || host === '::1' || host.startsWith('127.')
   const { words, notes } = sharedFlags(config, flags)
+  const certificate = Object.keys(textsOf(flags)).filter((name) => CERTIFICATE.test(name))
+  if (!isHere && gateway.tls && certificate.length > 0) {
+    const names = certificate.map((name) => `--set ${name}`).join(', ')
+    notes.push(`Use each member's own certificate and key in ${names}; the certificate must match its address.`)
+  }
   const folder = /^(.*[/\\])?/.exec(file)?.[0] ?? ''
   const commands = stores.flatMap((id, other) => {
     if (other === place) return []

@@ -7,10 +7,20 @@ import { bytesOf, isEmptyBackup, keysOf } from '../../backup/manifest.ts'
 import { parseInterval, runSchedule } from '../../backup/schedule.ts'
 import { openStorage } from '../../backup/storage/open-storage.ts'
 import type { Taken } from '../../backup/take-backup.ts'
-import { type Column, csvLine, parseWhole, type Session, shortBytes, UsageError, write } from '../../cli/index.ts'
+import {
+  type Column,
+  csvLine,
+  parseWhole,
+  type Session,
+  shellWord,
+  shortBytes,
+  UsageError,
+  write,
+} from '../../cli/index.ts'
 import { lowerPriority } from '../../cli/low-priority.ts'
 import { CONCURRENCY_DEFAULT, parseConcurrency } from '../../transfer/bulk/parallel.ts'
 import type { FileFormat } from '../../transfer/bulk/read-chunks.ts'
+import { matchesName } from '../../transfer/identity.ts'
 import { scanPages } from '../../transfer/scan.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { type ContinuousFlags, continuousBackup } from './backup-continuous.ts'
@@ -62,8 +72,15 @@ export function addBackup(parent: Command, registry: Registry): void {
     .option('--keep <n>', 'after a successful backup, delete all but the newest n')
     .option('--every <interval>', 'keep running and back up at this interval, such as 30m, 6h or 1d')
     .option('--incremental', 'store only the changes since the last full backup')
-    .option('--report [interval]', 'let status warn if the next backup is overdue (default interval: that of --every)')
-    .option('--adopt <name>', 'after renaming the cluster: take over the backups that it made under this name')
+    .option(
+      '--report [interval]',
+      'let status warn if the next backup is overdue (default interval: that of --every)',
+      requireInterval,
+    )
+    .option(
+      '--adopt <name>',
+      'take the location over from this name: the former name of the cluster, or that of its copy',
+    )
     .option('--continuous', 'keep running, store every change, and publish restore points')
     .option('--interval <interval>', 'with --continuous: the time between restore points (default: 10s)')
     .option('--retain <interval>', 'with --continuous: how long restore points are kept (default: 7d)')
@@ -78,12 +95,31 @@ export function addBackup(parent: Command, registry: Registry): void {
       )}\n\nThe cluster stays available during a backup. A killed backup resumes if it is restarted within a minute; otherwise it starts over.`,
     )
     .action((location: string, flags: BackupFlags, command: Command) => {
-      const work = continuousBackup(location, flags, copyOptionsOf(flags)) ?? snapshotBackup(location, flags)
+      const work =
+        continuousBackup(location, flags, copyOptionsOf(flags)) ??
+        snapshotBackup(location, flags, commandOf(location, command))
       return withSession(registry, command, work, (flags.continuous ?? flags.every) === undefined ? 'json' : 'ndjson')
     })
 }
 
-function snapshotBackup(location: string, flags: BackupFlags): (session: Session) => Promise<void> {
+/** `--report` takes the next word, even if that was meant as the directory. */
+function requireInterval(text: string): string {
+  if (/^[0-9]+[a-z]*$/.test(text)) return text
+  const advice = 'If that is the directory, put it before --report'
+  throw new UsageError(`--report takes an interval, such as 1d, but received ${JSON.stringify(text)}. ${advice}`)
+}
+
+/** Repeats the given flags, except `--keep`. The session adds the endpoint and TLS options, and never the token. */
+function commandOf(location: string, command: Command): string {
+  const values = command.optsWithGlobals<Record<string, string | true>>()
+  const own = command.options.map((option) => option.name()).filter((name) => name !== 'keep')
+  const flags = ['output', 'timeout', ...own]
+    .filter((name) => command.getOptionValueSourceWithGlobals(name) === 'cli')
+    .flatMap((name) => (typeof values[name] === 'string' ? [`--${name}`, values[name]] : `--${name}`))
+  return `flotilla backup ${[location, ...flags].map(shellWord).join(' ')}`
+}
+
+function snapshotBackup(location: string, flags: BackupFlags, command: string): (session: Session) => Promise<void> {
   const options = copyOptionsOf(flags)
   const keep = flags.keep === undefined ? undefined : parseWhole('--keep', flags.keep, 1, KEPT_MAX)
   const everyMs = flags.every === undefined ? undefined : parseInterval(flags.every)
@@ -104,8 +140,9 @@ function snapshotBackup(location: string, flags: BackupFlags): (session: Session
     const interrupted = onInterruption(session.context, stopped)
     const claimant = { holder: newHolder(), clock: session.context.clock, interrupted }
     const owner = new FolderOwner(folder, flags.adopt)
-    const ageReport = reportMs === undefined ? undefined : new AgeReport(session, folder, reportMs)
-    const take = (): Promise<Taken> => takeBackup(session, { ...options, folder, owner, claimant, keep, interrupted })
+    const ageReport = reportMs === undefined ? undefined : new AgeReport(session, folder, owner, reportMs)
+    const take = (): Promise<Taken> =>
+      takeBackup(session, { ...options, folder, owner, claimant, keep, command, interrupted })
     let count = 0
     const save = async (): Promise<number> => {
       const made = await (ageReport?.around(take) ?? take())
@@ -120,10 +157,12 @@ function snapshotBackup(location: string, flags: BackupFlags): (session: Session
       // Detect a wrong address, token or folder now, instead of at the next scheduled backup.
       await scanPages(session, { limit: 1, keysOnly: true }).next()
       await ageReport?.register('starting')
-      await owner.verify(session)
+      const { name } = await owner.verify(session)
+      // A backup under another name must not postpone the adoption of the folder.
+      const isOwn = newest !== undefined && matchesName(newest.manifest.clusterName, name)
       await runSchedule(session.context, {
         everyMs,
-        lastMs: newest && Date.parse(newest.manifest.takenAt),
+        lastMs: isOwn ? Date.parse(newest.manifest.takenAt) : undefined,
         interrupted,
         save,
       })

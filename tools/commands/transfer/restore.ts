@@ -20,13 +20,15 @@ import {
   displayKey,
   EXIT,
   keyOf,
+  printable,
   type Session,
   shellWord,
   UsageError,
   write,
 } from '../../cli/index.ts'
+import { withRetries } from '../../cli/retry.ts'
 import { CONCURRENCY_DEFAULT, parseConcurrency } from '../../transfer/bulk/parallel.ts'
-import { isReplaced } from '../../transfer/identity.ts'
+import { identifyCluster, isReplaced, matchesName, sharesId } from '../../transfer/identity.ts'
 import { jsonKeyOf } from '../../transfer/keys.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 
@@ -94,6 +96,7 @@ async function restore(session: Session, location: string, flags: RestoreFlags):
   if (atMs !== undefined || source.replay !== undefined || source.backup !== catalog.finished.at(-1)?.backup)
     await write(context.stderr, `using the restore point ${source.takenAt}\n`)
   await warnAboutChoice(context, catalog, source)
+  await warnAboutName(session, source)
   const restored = await restoreBackup(session, {
     source,
     selection,
@@ -190,6 +193,17 @@ async function warnAboutKept(
 async function warnAboutChoice({ stderr }: Context, catalog: Catalog, source: Source): Promise<void> {
   for (const { error } of catalog.unreadable) await write(stderr, `warning: ${error.message}\n`)
   await suggestBackup(stderr, catalog, source, true)
+}
+
+/** A copy of the cluster has its ids, so only the name shows that a backup holds the copy's data. */
+async function warnAboutName(session: Session, { takenAt, manifest, replay }: Source): Promise<void> {
+  const { cluster = [], clusterName } = replay?.point ?? manifest
+  if (clusterName === undefined) return
+  const { ids, name } = await withRetries(session, (untilMs) => identifyCluster(session, untilMs))
+  if (!sharesId(cluster, ids) || matchesName(clusterName, name)) return
+  const text = `the backup as of ${takenAt} was taken from cluster ${clusterName}, but this cluster is named ${name}`
+  const cause = 'unless the cluster was renamed, one is a copy of the other, and their data may differ'
+  await write(session.context.stderr, `warning: ${printable(text)}; ${cause}\n`)
 }
 
 async function warnEmpty({ stderr }: Context, catalog: Catalog, source: Source, selection: Selection): Promise<void> {
