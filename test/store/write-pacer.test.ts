@@ -186,3 +186,21 @@ test('a store whose overlay stays full reports it, although its flush makes prog
     await Promise.all([put, cluster.client.put('next', 'v')])
     await poll('the report ends', 7_000, () => conditionsOf(store).length === 0)
   }))
+
+test('a split waits until a flush has measured the backlog and that has fallen, because its children need one', () =>
+  TestCluster.with(ONE_SHARD, async (cluster) => {
+    const { shard, leader } = await shardOf(cluster)
+    const cost = Object.assign(slowDown(leader, 0), { msPerKey: 0 })
+    const { data } = leader.options
+    const flush = data.flush.bind(data)
+    data.flush = () => {
+      Object.assign(cost, { backlogMs: FLOW.targetBacklogMs, msPerKey: 4 })
+      data.flush = flush
+      return flush()
+    }
+    const split = cluster.split(shard, 'm')
+    await delay(1_000)
+    assert.deepEqual([cost.msPerKey, leader.replicas.get(shard)?.shard.end], [4, undefined])
+    cost.backlogMs = 0
+    assert.equal((await split).length, 2)
+  }))

@@ -87,6 +87,7 @@ export class RequestHandler {
       storeId: store.id,
       compactEntries: store.options.raft.compactEntries ?? DEFAULTS.raft.compactEntries,
       replicas: store.replicas,
+      data: store.options.data,
       wake: (replica) => store.loop.wake(replica),
       isUnreachable: (peer) => store.loop.liveness.isUnreachable(peer),
     })

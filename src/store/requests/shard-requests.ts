@@ -1,7 +1,8 @@
 import { type Epoch, epochToText, PLACEMENT_SHARD } from '../../../shard-map/index.ts'
-import { LIMITS, unreachable } from '../../base/index.ts'
+import { FLOW, LIMITS, unreachable } from '../../base/index.ts'
 import type { ShardRequest } from '../../protocol/index.ts'
 import type { ProposeMembershipResult } from '../../raft/index.ts'
+import type { DataStore } from '../../storage/index.ts'
 import { isAt, planSplit } from '../lifecycle/split-plan.ts'
 import { type Call, respondWithError } from '../replica/call.ts'
 import { invalidChange, notLeader, notReady, overloaded, staleEpoch } from '../replica/errors.ts'
@@ -28,6 +29,7 @@ export interface ShardRequestsContext {
   readonly storeId: string
   readonly compactEntries: number
   readonly replicas: ReadonlyMap<number, Replica>
+  readonly data: Pick<DataStore, 'preImageBacklogMs' | 'preImageMsPerKey' | 'isInView' | 'overlayBytes' | 'flush'>
   readonly wake: (replica: Replica) => void
   readonly isUnreachable: (store: string) => boolean
 }
@@ -117,7 +119,20 @@ export class ShardRequests {
       )
       return
     }
+    if (this.#postponesSplit(replica)) {
+      respondWithError(call, notReady(group, `shard ${group} waits for its store to save the old values of a snapshot`))
+      return
+    }
     this.#propose(replica, call, { kind: 'split', epoch: shard.epoch, cuts })
+  }
+
+  /** The children of a split serve only after a flush, which must not be slow to save the pre-images of a view. */
+  #postponesSplit({ shard }: Replica): boolean {
+    const { data } = this.#context
+    const isCostUnknown = data.preImageMsPerKey === 0 && data.overlayBytes > 0 && data.isInView(shard)
+    // A flush measures the cost. The data store reports its failure.
+    if (isCostUnknown) data.flush().catch(() => {})
+    return isCostUnknown || data.preImageBacklogMs > FLOW.pacedBacklogMs
   }
 
   #merge(replica: Replica, call: Call, epoch: Epoch, verdict: MergeVerdict): void {
