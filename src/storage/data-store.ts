@@ -326,6 +326,8 @@ export interface DataStore {
    * It is a quick estimate unless it comes close to `availableBytes`. Never rejects.
    */
   pendingCompactionBytes(availableBytes: number): Promise<number>
+  /** Whether the disk is below its reserve, and a flush could make LevelDB start a compaction that does not fit. */
+  lacksRoomToFlush(context: SpaceContext): Promise<boolean>
   /**
    * Exports a group's range and state from one point in time, after a flush. The exported state may be newer than the
    * caller's, so the caller must cancel if its range differs from the requested one.

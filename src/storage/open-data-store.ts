@@ -97,6 +97,7 @@ interface EngineLocation {
   /** See `SpaceReclaimerOptions`. */
   readonly measureOverlap?: () => Promise<Overlap>
   readonly measureMerge?: (memtableBytes: number) => Promise<number>
+  readonly shrinkMerge?: (() => Promise<boolean>) | undefined
   readonly measureExpansion?: MeasureExpansion | undefined
   /** Whether there is nothing to open yet. */
   readonly isEmpty: () => Promise<boolean>
@@ -143,6 +144,7 @@ export async function openDataStore(options: DataStoreOptions): Promise<DataStor
     staging: location.staging,
     measureOverlap: location.measureOverlap,
     measureMerge: location.measureMerge,
+    shrinkMerge: location.shrinkMerge,
     measureExpansion: location.measureExpansion,
     runner: location.runnerOn(recovered.kv),
     overlayBytesMax: overlayLimit(options),
@@ -256,6 +258,7 @@ function levelLocation(
   const scrubber = new TableScrubber({ directory: database.directory, corruption, clock, startupCheckBytes })
   const expansion = engine.compression?.expandsTables === true ? new TableExpansion(database.directory) : undefined
   let opened: LevelKvStore | undefined
+  let reopener: Reopener | undefined
   let repairedKeys = 0
   const level = (): LevelKvStore => present(opened, 'the engine that was opened')
   const runnerOn = ({ allowsUnchecksummed }: ChecksummedKvStore): SnapshotRunner =>
@@ -271,6 +274,8 @@ function levelLocation(
     staging: new FileStaging(files.snapshots),
     measureOverlap: async () => tableOverlap(await scrubber.listTables(), tableBytes, writeBufferBytes),
     measureMerge: async (memtableBytes) => memtableMergeBytes(await scrubber.listTables(), tableBytes, memtableBytes),
+    // The sizes of tables that expand are no bound of their merge.
+    shrinkMerge: expansion ? undefined : () => present(reopener, 'the reopener').shrinkMerge(),
     measureExpansion:
       expansion && (async (isWorthReading) => await expansion.measure(await scrubber.listTables(), isWorthReading)),
     isEmpty: async () => !(await hasEngine(database.directory)),
@@ -283,9 +288,10 @@ function levelLocation(
         await Promise.all([markChecked(database.directory), pinned])
         const { directory } = database
         await drainIfShort(opened, directory)
-        const reopener = new Reopener({ directory, engine: opened, scrubber, ownership: options.ownership })
-        opened.recoverWith((suspects) => reopener.recover(suspects))
-        if (engine.compression !== undefined) engine.compression.onEnabled = () => reopener.enableCompression()
+        const created = new Reopener({ directory, engine: opened, scrubber, ownership: options.ownership })
+        reopener = created
+        opened.recoverWith((suspects) => created.recover(suspects))
+        if (engine.compression !== undefined) engine.compression.onEnabled = () => created.enableCompression()
         return opened
       }),
     level,

@@ -222,3 +222,16 @@ test('a full store catches up on deletes while writes continue', async () => {
     await poll('its replica to be small', 2 * WAIT_MS, () => replica.bytes < 500_000)
   })
 })
+
+test('a rejection above the reserve names the pending compaction, and advises a retry', async (t) => {
+  const disks = new Disks()
+  await TestCluster.with({ ...disks.options, stores: 1 }, async (cluster) => {
+    t.mock.method(cluster.store('s1').options.data, 'pendingCompactionBytes', async () => 2 * GiB)
+    disks.set(2 * GiB, 's1')
+    await settled(cluster, 'exhausted', 's1')
+    await assert.rejects(cluster.client.put('a', ''), { code: 'DISK_FULL', message: /pending compaction.* s1; retry/ })
+    disks.set(FULL, 's1')
+    await poll('a measurement', WAIT_MS, () => cluster.store('s1').disk.figures?.availableBytes === FULL)
+    await assert.rejects(cluster.client.put('a', ''), { code: 'DISK_FULL', message: /s1 is nearly full/ })
+  })
+})

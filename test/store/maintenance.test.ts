@@ -10,6 +10,8 @@ import { RecentlyActive } from '../../src/store/turn/recently-active.ts'
 import { Maintenance } from '../../src/store/upkeep/maintenance.ts'
 import { VirtualClock } from '../transport/clocks.ts'
 
+const MiB = 2 ** 20
+
 interface Estimate {
   readonly answer: (size: { readonly bytes: number; readonly keys: number; readonly isSettled: boolean }) => void
   readonly refuse: (error: Error) => void
@@ -226,3 +228,59 @@ test('a late size estimate marks its shard as active, so that a heartbeat report
   assert.equal(estimates.length, 1, 'nothing has changed since')
   await maintenance.stop(true)
 })
+
+/** A store with 40 MiB of live data and 15 MiB free, where a flush could start a merge that does not fit. */
+function storeWithoutRoom() {
+  const clock = new VirtualClock()
+  const { store, replica } = storeWith(clock, [])
+  const figures = { capacityBytes: 400 * MiB, availableBytes: 15 * MiB, reserveBytes: 40 * MiB, state: 'exhausted' }
+  Object.assign(store.disk, { state: 'exhausted', figures, dataFigures: figures })
+  Object.assign(store.loop, { stats: { flushSeconds: { observe: () => {} } } })
+  Object.assign(replica, { isSized: true, bytes: 40 * MiB, estimatedIndex: 5, queue: { isEmpty: true } })
+  const log = { bytes: 0, bytesWritten: 0 }
+  Object.assign(store.options.log, { stats: () => log })
+  const data = Object.assign(store.options.data, {
+    overlayBytes: MiB,
+    overFull: false,
+    preImageBacklogMs: 0,
+    flushesOnClose: true,
+    flushes: 0,
+    lacksRoomToFlush: async () => true,
+    flush: async () => {
+      data.flushes++
+    },
+  })
+  const maintenance = new Maintenance(store, {} as SnapshotSender)
+  maintenance.start(() => {})
+  const flushesWhenDue = async (): Promise<number> => {
+    clock.advance(6_000)
+    await settle()
+    return data.flushes
+  }
+  return { maintenance, data, log, replica, flushesWhenDue }
+}
+
+test('neither the periodic nor the final flush starts a merge that lacks room', async () => {
+  const { maintenance, data, flushesWhenDue } = storeWithoutRoom()
+  assert.equal(await flushesWhenDue(), 0)
+  await maintenance.stop(true)
+  assert.deepEqual([data.flushes, data.flushesOnClose], [0, false])
+})
+
+const ENDS_OF_POSTPONEMENT: Record<string, (store: ReturnType<typeof storeWithoutRoom>) => void> = {
+  'the disk has room': ({ data }) => Object.assign(data, { lacksRoomToFlush: async () => false }),
+  'the overlay is full': ({ data }) => Object.assign(data, { overFull: true }),
+  'followers wait for pre-images': ({ data }) => Object.assign(data, { preImageBacklogMs: 3_000 }),
+  'the log would fill the disk': ({ log }) => Object.assign(log, { bytes: 8 * MiB, bytesWritten: 8 * MiB }),
+  'deletes let a compaction fit': ({ replica }) => Object.assign(replica, { bytes: 10 * MiB }),
+}
+
+for (const [reason, change] of Object.entries(ENDS_OF_POSTPONEMENT)) {
+  test(`a postponed flush starts when ${reason}`, async () => {
+    const store = storeWithoutRoom()
+    assert.equal(await store.flushesWhenDue(), 0)
+    change(store)
+    assert.equal(await store.flushesWhenDue(), 1)
+    await store.maintenance.stop(false)
+  })
+}

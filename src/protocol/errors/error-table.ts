@@ -300,7 +300,8 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorMeaning>> = {
     'final',
     'Disk full',
     "Too many of the shard's disks are nearly full, so writes that add data are rejected. Reads and deletes still work.",
-    'Free or add disk space on the stores named in the message, or move replicas with `flotilla shard move`.',
+    'Free or add disk space on the stores named in the message, or move replicas with `flotilla shard move`. ' +
+      'During heavy writes, retry first: a pending compaction may need the space only briefly.',
   ),
   ABORTED: meaning(
     499,

@@ -77,6 +77,7 @@ export interface OverlayDataStoreParts extends StoredGroupsParts {
   readonly runKeysMin: number | undefined
   readonly measureOverlap: (() => Promise<Overlap>) | undefined
   readonly measureMerge: SpaceReclaimerOptions['measureMerge']
+  readonly shrinkMerge: SpaceReclaimerOptions['shrinkMerge']
   readonly measureExpansion: SpaceReclaimerOptions['measureExpansion']
   readonly clock: Clock
   readonly pause: Pause
@@ -118,11 +119,13 @@ export class OverlayDataStore implements DataStore {
     this.#metadataFilter = new MetadataFilter(parts.kv, METADATA_RANGE)
     this.#expiryIndex = new ExpiryIndex(parts.kv, parts.ledger, (error) => this.#fail(error, 'update the expiry index'))
     const flushed = (): Promise<void> | undefined => this.#flushing
-    this.#pruner = new ExpiryPruner({ ...parts, index: this.#expiryIndex, flushed })
+    const lacksRoom = (): Promise<boolean> => this.#reclaimer.lacksRoomToWrite()
+    this.#pruner = new ExpiryPruner({ ...parts, index: this.#expiryIndex, flushed, lacksRoom })
     this.#reclaimer = new SpaceReclaimer({
       ...parts,
       pruner: this.#pruner,
       flushed,
+      unflushedBytes: () => this.overlayBytes,
       onWriteFailed: (error) => this.#fail(error, 'compact a range'),
       track: (work) => this.#track(work),
     })
@@ -460,6 +463,10 @@ export class OverlayDataStore implements DataStore {
 
   async pendingCompactionBytes(availableBytes: number): Promise<number> {
     return (await this.#parts.level?.pendingCompactionBytes(this.overlayBytes, availableBytes)) ?? 0
+  }
+
+  lacksRoomToFlush(context: SpaceContext): Promise<boolean> {
+    return this.#reclaimer.lacksRoomToWrite(context)
   }
 
   get bulk(): BulkWork {

@@ -20,6 +20,7 @@ const PROBE_SHARE = 1 / 32
 const BYTES_PER_READ = 4 * 1024
 /** About 2,000 reads per second, unless the index grows faster than the pass advances. */
 const PAUSE_MS_PER_READ = 0.5
+const ROOM_POLL_MS = 5_000
 
 export interface ExpiryPrunerOptions {
   readonly kv: KvStore
@@ -28,6 +29,8 @@ export interface ExpiryPrunerOptions {
   readonly index: Pick<ExpiryIndex, 'prune'>
   /** Resolves when the flush that is running, if any, has reached the engine. */
   readonly flushed: () => Promise<void> | undefined
+  /** Whether a write could start a compaction that the disk has no room for. */
+  readonly lacksRoom: () => Promise<boolean>
 }
 
 export class ExpiryPruner {
@@ -124,6 +127,10 @@ export class ExpiryPruner {
   async #prune(entries: readonly DataKey[]): Promise<number> {
     let stale = 0
     for (let next = 0; next < entries.length && !this.#stopped; ) {
+      if ((await this.#options.lacksRoom()) && !this.#isHurried) {
+        await this.#sleep(ROOM_POLL_MS)
+        continue
+      }
       const result = await this.#options.index.prune(entries.slice(next)).catch((error: unknown) => {
         if (!(error instanceof DataStoreError) || error.code !== 'DAMAGED') throw error
         // The scrubber reports a corrupt record. It must not block the rest of the pass.
@@ -140,9 +147,13 @@ export class ExpiryPruner {
   }
 
   async #pauseAfter(reads: number): Promise<void> {
-    if (this.#isHurried || this.#stopped || this.#seen < 2 * this.#changed.added) return
+    if (this.#seen >= 2 * this.#changed.added) await this.#sleep(reads * PAUSE_MS_PER_READ)
+  }
+
+  async #sleep(delayMs: number): Promise<void> {
+    if (this.#isHurried || this.#stopped) return
     await new Promise<void>((resume) => {
-      this.#pause = { resume, timer: this.#options.clock.after(reads * PAUSE_MS_PER_READ, resume) }
+      this.#pause = { resume, timer: this.#options.clock.after(delayMs, resume) }
     })
   }
 }

@@ -44,12 +44,16 @@ const OVERLAP_GROWTH_MAX = 8
 const BACKLOG = { pollMs: 50, pollsMax: 200 }
 /** The moves off a store that is being emptied count as blocked if none has ended for this long. */
 const REMOVAL_INTERVAL_MS_MAX = 120_000
+/** Reads and writes wait while the engine reopens, so it does that at most this often. */
+const REOPENING_INTERVAL_MS = 10_000
 const STOPPING = 'the store is stopping'
 
 export interface SpaceReclaimerOptions {
   readonly kv: KvStore & RawReader
   /** The same engine, if it is LevelDB. */
-  readonly level?: Pick<LevelKvStore, 'undoLog' | 'reopenings' | 'memtableBytes' | 'hasBacklog'> | undefined
+  readonly level?:
+    | Pick<LevelKvStore, 'undoLog' | 'reopenings' | 'memtableBytes' | 'mayFillMemtable' | 'hasBacklog'>
+    | undefined
   readonly clock: Clock
   readonly ledger: RangeLedger
   readonly pruner: ExpiryPruner
@@ -57,10 +61,14 @@ export interface SpaceReclaimerOptions {
   readonly measureOverlap: (() => Promise<Overlap>) | undefined
   /** Returns the largest merge that writing a memtable of this size can start, or 0. */
   readonly measureMerge?: ((memtableBytes: number) => Promise<number>) | undefined
+  /** See `Reopener.shrinkMerge`. */
+  readonly shrinkMerge?: (() => Promise<boolean>) | undefined
   /** Defined if compactions write compressed tables uncompressed, so that their output exceeds their input. */
   readonly measureExpansion?: MeasureExpansion | undefined
   /** Resolves when the flush that is running, if any, has reached the engine. */
   readonly flushed: () => Promise<void> | undefined
+  /** The size of the overlay. */
+  readonly unflushedBytes: () => number
   readonly onWriteFailed: (error: unknown) => Error
   /** Receives background work, which must end before the engine closes. */
   readonly track: (work: Promise<unknown>) => void
@@ -108,6 +116,8 @@ export class SpaceReclaimer {
   /** Until then, the disk's figures may include the output of a finished compaction. */
   #staleUntilMs = 0
   #compactingBytes = 0
+  /** Infinite during an attempt. */
+  #shrinkAfterMs = Number.NEGATIVE_INFINITY
   #full: { readonly sinceMs: number; recompactMs: number } | undefined
   #stopped = false
 
@@ -166,6 +176,7 @@ export class SpaceReclaimer {
       level.undoLog.rejectsWrites = isBelowReserve(disk?.state ?? 'ample')
     }
     if (this.#stopped) return
+    if (isBelowReserve(disk?.state ?? 'ample')) track(this.#shrinkMerge())
     const plan = planSpace({ disk, index: pruner.counts, engine: { bytes: this.#engineBytes, extents: [] } })
     if (plan.prunesIndex) track(pruner.run())
     const nowMs = clock.nowMs()
@@ -179,6 +190,15 @@ export class SpaceReclaimer {
     if (measureOverlap === undefined || this.#round !== undefined || !isDue) return
     const inputs = [ledger.version, plan.pressure, context.hasDamagedReplicas(), this.#expectsRemovals(context)].join()
     track(this.#exclusively(() => this.#runRound(context, inputs, plan.isUrgent)))
+  }
+
+  async #shrinkMerge(): Promise<void> {
+    const { clock, shrinkMerge, onWriteFailed } = this.#options
+    // A requested compaction has checked its room, and takes level 0 with it.
+    if (shrinkMerge === undefined || this.#compactingBytes > 0 || clock.nowMs() < this.#shrinkAfterMs) return
+    this.#shrinkAfterMs = Number.POSITIVE_INFINITY
+    const hasReopened = await shrinkMerge().catch((error: unknown) => Promise.reject(onWriteFailed(error)))
+    this.#shrinkAfterMs = clock.nowMs() + (hasReopened ? REOPENING_INTERVAL_MS : 0)
   }
 
   #expectsRemovals(context: SpaceContext): boolean {
@@ -254,7 +274,7 @@ export class SpaceReclaimer {
   /** An idle store has no flush that would save the changes of compactions, removals and size estimates. */
   async #saveLedger(): Promise<void> {
     const { kv, ledger, onWriteFailed } = this.#options
-    if (!ledger.hasUnsaved) return
+    if (!ledger.hasUnsaved || (await this.lacksRoomToWrite())) return
     const batch = kv.batch()
     ledger.addToBatch(batch)
     await batch.write().catch((error: unknown) => Promise.reject(onWriteFailed(error)))
@@ -410,7 +430,23 @@ export class SpaceReclaimer {
     this.#settledBytes = await kv.approximateBytes(WHOLE_ENGINE)
   }
 
-  async #settleOutput(): Promise<number> {
+  /** See `DataStore.lacksRoomToFlush`. It applies to any write. */
+  async lacksRoomToWrite(context = this.#context): Promise<boolean> {
+    const { level, unflushedBytes } = this.#options
+    const disk = context?.disk()
+    if (level === undefined || disk === undefined || !isBelowReserve(disk.state)) return false
+    try {
+      if (!(await level.mayFillMemtable(unflushedBytes()))) return false
+      return disk.availableBytes < (await this.#settleOutput(0)) + unflushedBytes()
+    } catch (error) {
+      if (!(error instanceof DataStoreError)) throw error
+      // The write reports an engine that has failed.
+      return false
+    }
+  }
+
+  /** `overlapShare` is the share of the overlap that stays free even if no merge is due. */
+  async #settleOutput(overlapShare = BACKGROUND_SHARE): Promise<number> {
     const { level, measureMerge } = this.#options
     // The overlap and the expansion are unknown until the first round.
     if (level !== undefined && this.#overlapBytes === 0) await this.#measureTables()
@@ -418,7 +454,7 @@ export class SpaceReclaimer {
     const mergeBytes = (await measureMerge?.(memtableBytes)) ?? 0
     return outputBytes({
       rangeBytes: 0,
-      overlapBytes: this.#expanded(Math.max(mergeBytes, BACKGROUND_SHARE * this.#overlapBytes)),
+      overlapBytes: this.#expanded(Math.max(mergeBytes, overlapShare * this.#overlapBytes)),
       engineBytes: mergeBytes > 0 ? engineBytes : engineBytes - memtableBytes,
       memtableBytes,
     })

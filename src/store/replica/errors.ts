@@ -134,6 +134,15 @@ export function diskFull(shard: number, stores: readonly StoreId[]): ErrorValue 
   return errorValue('DISK_FULL', `shard ${shard} rejects writes that add data: ${disks} nearly full`, { shard })
 }
 
+/** The disk of `store` is above its reserve, but the engine needs the space. */
+export function compactionLacksRoom(shard: number, store: StoreId): ErrorValue {
+  const cause = `a pending compaction needs the free disk space of store ${store}`
+  return errorValue('DISK_FULL', `shard ${shard} rejects writes that add data: ${cause}; retry shortly`, {
+    shard,
+    hint: 'retry the write, and free or add disk space if the error persists',
+  })
+}
+
 /** The command comes from a newer release; `description` names its format. */
 export function unknownCommand(shard: number, description: string): ErrorValue {
   return errorValue('INVALID_ARGUMENT', description, {

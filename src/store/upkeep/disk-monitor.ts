@@ -37,6 +37,7 @@ export class DiskMonitor {
   #assessment: DiskAssessment = UNKNOWN_DISK
   /** Defined while `#figures` describe the log disk. */
   #dataFigures: DiskStats | undefined
+  #awaitsCompaction = false
   #timer: Timer | undefined
   #stopped = false
 
@@ -68,6 +69,11 @@ export class DiskMonitor {
 
   get state(): DiskState {
     return this.#assessment.state
+  }
+
+  /** Whether writes are rejected only because the engine's pending compaction lacks room. */
+  get awaitsCompaction(): boolean {
+    return this.#awaitsCompaction
   }
 
   start(): void {
@@ -123,6 +129,7 @@ export class DiskMonitor {
     const pendingBytes = compactions.pendingBytes - (availableBytes + viewBytes - space.availableBytes)
     const now = dataDisk ? assessDisk(space, diskLimits, before, { compactingBytes: 0, pendingBytes }) : engine
     this.#assessment = now
+    this.#awaitsCompaction = isBelowReserve(now.state) && !isBelowReserve(assessDisk(space, diskLimits, before).state)
     this.#figures = this.#figuresOf(space, now)
     this.#dataFigures = dataDisk && this.#figuresOf(dataDisk, engine)
     this.#emitEvents(this.#figures, before, now)

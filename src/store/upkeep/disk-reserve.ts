@@ -17,7 +17,7 @@ import { type DiskState, isBelowReserve } from '../../base/index.ts'
 import { type ErrorValue, encodeRequest, type Request } from '../../protocol/index.ts'
 import type { ReplicaId } from '../../raft/index.ts'
 import type { Call } from '../replica/call.ts'
-import { diskFull } from '../replica/errors.ts'
+import { compactionLacksRoom, diskFull } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { StoreContext } from '../turn/store-context.ts'
 import type { DiskMonitor } from './disk-monitor.ts'
@@ -37,7 +37,7 @@ interface PeerDisk {
   readonly bytes: ReadonlyMap<number, number>
 }
 
-type Host = StoreContext & { readonly disk: Pick<DiskMonitor, 'state'> }
+type Host = StoreContext & { readonly disk: Pick<DiskMonitor, 'state' | 'awaitsCompaction'> }
 
 export class DiskReserve {
   readonly #store: Host
@@ -62,7 +62,10 @@ export class DiskReserve {
     const { silent } = replica.members
     const isUseful = (store: StoreId): boolean => !isShort(store) && !silent.some((member) => member.store === store)
     const isServed = disk.state !== 'exhausted' && isQuorum(replica, isUseful)
-    return isServed ? undefined : diskFull(replica.group, short)
+    if (isServed) return undefined
+    // Peers do not report why they are short of space.
+    const isTransient = disk.awaitsCompaction && short.every((store) => store === this.#store.id)
+    return isTransient ? compactionLacksRoom(replica.group, this.#store.id) : diskFull(replica.group, short)
   }
 
   /** Notifies peers, if necessary, after each measurement of the local disk. */

@@ -92,6 +92,12 @@ export class LogCompactor {
     return log.stats().bytesWritten - this.#writtenAtFlush > logLimits.bytes * UNFLUSHED_SHARE
   }
 
+  /** An upper bound of the disk space that the unflushed entries take. */
+  get unflushedBytes(): number {
+    const { bytes, bytesWritten } = this.#store.options.log.stats()
+    return Math.min(bytes, bytesWritten - this.#writtenAtFlush)
+  }
+
   flushStarted(): void {
     this.#writtenAtFlush = this.#store.options.log.stats().bytesWritten
   }

@@ -1,5 +1,5 @@
 import { PLACEMENT_SHARD, storeById } from '../../../shard-map/index.ts'
-import { alignedDelayMs, isBelowReserve, type Timer, weightOf } from '../../base/index.ts'
+import { alignedDelayMs, FLOW, isBelowReserve, type Timer, weightOf } from '../../base/index.ts'
 import { DataStoreError, type RangeSize, type SpaceContext } from '../../storage/index.ts'
 import { corruptionIn } from '../replica/corruption.ts'
 import { SamplingThreshold } from '../replica/load-meter.ts'
@@ -33,6 +33,8 @@ const COUNTED_ITEMS_MIN = 200
 /** Ends a requested collection of the log while writes keep adding garbage. */
 const LOG_COLLECTION_MS_MAX = 60_000
 const LOG_UNFINISHED = `the Raft log still has garbage after ${LOG_COLLECTION_MS_MAX / 1000} s; run the command again`
+/** A flush waits for room only until the unflushed log entries take this share of the free space. */
+const POSTPONED_LOG_SHARE_MAX = 1 / 2
 const STOPPING = 'the store is stopping'
 
 type Host = StoreContext & {
@@ -181,7 +183,31 @@ export class Maintenance {
   #startFlush(nowMs: number): void {
     if (this.#flushing !== undefined || this.#store.options.data.overlayBytes === 0) return
     this.#lastFlushMs = nowMs
-    this.#track(this.#flush())
+    this.#track(isBelowReserve(this.#store.disk.state) ? this.#flushIfRoom() : this.#flush())
+  }
+
+  /** A compaction that runs out of space stops the store, whereas the overlay and the Raft log can keep the writes. */
+  async #flushIfRoom(): Promise<void> {
+    const { data } = this.#store.options
+    const isPostponed = this.#canPostponeFlush() && (await data.lacksRoomToFlush(this.#space))
+    if (!isPostponed) await this.#flush()
+    else if (this.#stopped) data.flushesOnClose = false
+  }
+
+  #canPostponeFlush(): boolean {
+    const { options, disk, replicas } = this.#store
+    const { data } = options
+    if (this.#stopped) return true
+    // Replicas have stopped applying until the next flush.
+    if (data.overFull || data.preImageBacklogMs > FLOW.followerBacklogMs) return false
+    if (this.#logs.unflushedBytes > POSTPONED_LOG_SHARE_MAX * (disk.figures?.availableBytes ?? 0)) return false
+    // Once the live data fits into the free space, so does a compaction, which needs the deletes in the engine.
+    let liveBytes = 0
+    for (const replica of replicas.values()) {
+      if (!replica.isSized && canBeSized(replica)) return true
+      liveBytes += replica.bytes
+    }
+    return liveBytes > (disk.dataFigures?.availableBytes ?? 0)
   }
 
   #track(flush: Promise<void>): void {

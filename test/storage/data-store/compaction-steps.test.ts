@@ -59,7 +59,14 @@ class Engine {
         return pollBacklog()
       },
     } as SpaceReclaimerOptions['level']
-    const parts = { kv: this.#kv, clock, ledger: new RangeLedger(), flushed: () => undefined }
+    const parts = {
+      kv: this.#kv,
+      clock,
+      ledger: new RangeLedger(),
+      flushed: () => undefined,
+      unflushedBytes: () => 0,
+      lacksRoom: async () => false,
+    }
     const onWriteFailed = (error: unknown): Error => assert.fail(String(error))
     const pruner = new ExpiryPruner({ ...parts, index: new ExpiryIndex(parts.kv, parts.ledger, onWriteFailed) })
     const measureOverlap = async () => {

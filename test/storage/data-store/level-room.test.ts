@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { promises as fs } from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
 import path from 'node:path'
 import { type TestContext, test } from 'node:test'
 import type { Clock, DiskState } from '../../../src/base/index.ts'
@@ -15,7 +16,9 @@ import {
   type SpaceContext,
   TableCompression,
 } from '../../../src/storage/index.ts'
+import { poll } from '../../../tools/dev/cluster/poll.ts'
 import { testClock } from './clock.ts'
+import { expiring, indexEntries } from './records.ts'
 import { bytes, temporaryDirectory } from './support.ts'
 
 const MiB = 1024 * 1024
@@ -67,6 +70,90 @@ test('the memtable is written only if the disk has room for it', async (t) => {
   store.reclaim(withFree(100))
   await store.settle()
   assert((await store.diskBytes(ALL)) > 0)
+})
+
+test('a flush lacks room if it can fill the memtable, and the merge of level 0 does not fit', async (t) => {
+  const store = await open(t, 'none', temporaryDirectory(), MiB)
+  // The first two tables go to levels 2 and 1.
+  for (const suffix of 'abcde') {
+    await put(store, suffix, 3, randomBytes).flush()
+    await store.settle()
+  }
+  assert.equal(await store.lacksRoomToFlush(withFree(15, 'exhausted')), false, 'the memtable is empty')
+  await put(store, 'f', 17, randomBytes).flush()
+  assert.equal(await store.lacksRoomToFlush(withFree(25, 'exhausted')), true)
+  assert.equal(await store.lacksRoomToFlush(withFree(35, 'full')), false)
+})
+
+test('neither pruning nor the ledger writes to an engine that lacks room for a merge', async (t) => {
+  const store = await open(t, 'none', temporaryDirectory(), MiB)
+  for (const dueMs of [1_000, 2_000]) {
+    store.put(1, 'session', expiring(dueMs))
+    await put(store, 'a', 3, Buffer.alloc).flush()
+  }
+  await store.scanSize(ALL, 1, 1)
+  await store.settle()
+  await put(store, 'b', 5, Buffer.alloc).flush()
+  await store.scanSize(ALL, 2, 1)
+  const batches = t.mock.method(LevelKvStore.prototype, 'batch')
+  const checks = t.mock.method(LevelKvStore.prototype, 'mayFillMemtable')
+  store.reclaim(withFree(1, 'exhausted'))
+  await poll('repeated checks for room', 10_000, () => checks.mock.callCount() > 2)
+  assert.equal(batches.mock.callCount(), 0)
+  store.reclaim(withFree(100))
+  await poll('the stale entry to be pruned', 10_000, async () => (await indexEntries(store)).length === 1)
+})
+
+test('a running store merges level 0 on its own if the merge with level 1 has lost its room', async (t) => {
+  const directory = temporaryDirectory()
+  const store = await open(t, 'snappy', directory, MiB)
+  const valuesOf = (round: number) => (size: number) => randomBytes(size).fill(0, 0, 1).fill(round, 1, 2)
+  // One table each goes to levels 2 and 1, three to level 0, and the last round stays in the memtable.
+  for (const [round, sizeMiB] of [1, 8, 1, 1, 1, 1].entries()) {
+    await store.settle()
+    await put(store, 'a', sizeMiB, valuesOf(round)).flush()
+  }
+  const view = store.pin(ALL)
+  const levels = async (): Promise<(number | undefined)[]> => {
+    const tables = await (await Manifest.find(path.join(directory, 'level'))).readOn()
+    return [...new Set([...tables.values()].map(({ level }) => level))].sort()
+  }
+  assert.deepEqual(await levels(), [0, 1, 2])
+  const stats = await fs.statfs(directory)
+  const statfs = t.mock.method(fs, 'statfs', async () => ({ ...stats, bavail: (8 * MiB) / stats.bsize }))
+  syncBuiltinESMExports()
+  t.after(() => {
+    statfs.mock.restore()
+    syncBuiltinESMExports()
+  })
+  const reopen = t.mock.method(LevelKvStore.prototype, 'reopen')
+  store.reclaim({ ...withFree(0, 'exhausted'), ranges: () => [], hasDamagedReplicas: () => true })
+  let hasReopened = false
+  const reader = async (): Promise<void> => {
+    const page = { start: '10500a', end: undefined, reverse: false, itemsMax: 2, bytesMax: MiB, keysOnly: false }
+    while (!hasReopened) assert.equal((await view.scan(page)).items.length, 2)
+  }
+  const reopening = async (): Promise<void> => {
+    await poll('the engine to reopen', 10_000, () => reopen.mock.callCount() === 1)
+    await reopen.mock.calls[0]?.result
+  }
+  await Promise.all([
+    reader(),
+    reopening().finally(() => {
+      hasReopened = true
+    }),
+  ])
+  assert.deepEqual(await levels(), [1, 2, 3])
+  await put(store, 'a', 1, valuesOf(6)).flush()
+  const rounds = async (data: Pick<typeof view, 'getMany'>) =>
+    (await data.getMany(['10000a', '10500a'])).map((value) => value?.[1])
+  assert.deepEqual(
+    [await rounds(view), await rounds(store)],
+    [
+      [5, 1],
+      [6, 1],
+    ],
+  )
 })
 
 test('merging the memtable with the tables needs room for both', async (t) => {

@@ -66,6 +66,8 @@ const OPEN_TABLES_MAX = 5_000
 const BACKGROUND_FACTOR = 8
 /** The write throttle and the indexes of the undo log do not grow with a memtable beyond this size. */
 const BASE_MEMTABLE_BYTES = 16 * 1024 * 1024
+/** Short records take up to this multiple of their logged size in the memtable. */
+const MEMTABLE_OVERHEAD = 4
 
 /** An undo file's index has a few dozen bytes per key. */
 const UNDO_INDEX = { cacheBytes: 1024 * 1024, tableBytes: 1024 * 1024, isTemporary: true }
@@ -221,14 +223,19 @@ export class LevelKvStore implements KvStore {
   /**
    * Closes the database in all threads, and runs `steps`, which must call `open`. Every other writer must be excluded.
    * It rejects with DAMAGED if the keys in `markers` differ afterwards, which means that writes were lost. After a
-   * failure, all later calls reject.
+   * failure, all later calls reject. `beforeUse` runs on the open database while its users still wait.
    */
-  async reopen(markers: EngineRange, steps: (open: () => Promise<void>) => Promise<void>): Promise<void> {
+  async reopen(
+    markers: EngineRange,
+    steps: (open: () => Promise<void>) => Promise<void>,
+    beforeUse?: () => Promise<void>,
+  ): Promise<void> {
     const workers = [...this.#local.workerHandles]
     try {
       const before = await survivingKeys(this.#level, markers)
       // LevelDB silently skips a corrupt or missing part of its log.
       const verify = async (): Promise<void> => {
+        await beforeUse?.()
         if (!isDeepStrictEqual(before, await survivingKeys(this.#level, markers)))
           throw new DataStoreError('DAMAGED', "the engine's log has lost writes")
       }
@@ -337,6 +344,11 @@ export class LevelKvStore implements KvStore {
   /** The most that `settle` writes, before any compaction that it starts. */
   memtableBytes(): Promise<number> {
     return logBytes(this.#level.location).catch((error: unknown) => Promise.reject(engineError(error, 'list the logs')))
+  }
+
+  /** Whether the memtable may be full after `unflushedBytes` more. The next write, however small, then makes it a table. */
+  async mayFillMemtable(unflushedBytes: number): Promise<boolean> {
+    return MEMTABLE_OVERHEAD * ((await this.memtableBytes()) + unflushedBytes) >= this.#writeBufferBytes
   }
 
   compact(range: EngineRange): Promise<void> {

@@ -1,9 +1,10 @@
 /**
- * Closes LevelDB and opens it again while the store runs. Reads and writes wait meanwhile. There are two reasons:
+ * Closes LevelDB and opens it again while the store runs. Reads and writes wait meanwhile. There are three reasons:
  *
  * - LevelDB reads its compression option only when it opens.
  * - A compaction that cannot decode a block fails, and LevelDB then rejects every write until it is opened again. The
  *   block is excised first, or the next compaction would fail too.
+ * - The merge of level 0 lacks room, and only an edit of the MANIFEST can make it smaller (`startup-room.ts`).
  */
 import { existsSync } from 'node:fs'
 import { DataStoreError } from '../../data-store.ts'
@@ -11,6 +12,7 @@ import { type Ownership, syncDirectoryAsync } from '../../files/index.ts'
 import type { EngineRange } from '../../kv-store.ts'
 import { SEQUENCE_RANGE } from '../../layout.ts'
 import type { LevelKvStore } from './level-kv-store.ts'
+import { drain, makeRoom, roomToReopen } from './startup-room.ts'
 import type { TableScrubber } from './table-scrubber.ts'
 import { markChecked } from './version-repair.ts'
 
@@ -40,6 +42,26 @@ export class Reopener {
     })
   }
 
+  /** Makes the merge of level 0 fit the disk, if that is needed and possible. Returns whether the engine was reopened. */
+  async shrinkMerge(): Promise<boolean> {
+    const { directory, engine, scrubber } = this.#options
+    // The next write reports a directory that cannot be read.
+    const measure = async () =>
+      await roomToReopen(engine, directory, await scrubber.listTables()).catch(() => undefined)
+    if ((await measure()) === undefined) return false
+    const { reopenings } = engine
+    await engine.exclusively(async () => {
+      // The writes that came first may have changed the levels.
+      const availableBytes = await measure()
+      if (availableBytes === undefined) return
+      await this.#reopen(
+        () => makeRoom(directory, availableBytes),
+        () => drain(engine),
+      )
+    })
+    return engine.reopenings > reopenings
+  }
+
   /** See `Coordinator.recover`. */
   async recover(suspects: readonly EngineRange[]): Promise<boolean> {
     const { scrubber } = this.#options
@@ -50,22 +72,26 @@ export class Reopener {
     return true
   }
 
-  async #reopen(whileClosed: () => Promise<void>): Promise<void> {
+  async #reopen(whileClosed: () => Promise<void>, beforeUse?: () => Promise<void>): Promise<void> {
     const { directory, engine, scrubber, ownership } = this.#options
     try {
-      await engine.reopen(SEQUENCE_RANGE, async (open) => {
-        const loss = await ownership?.check()
-        if (loss !== undefined) throw new DataStoreError('IO_ERROR', loss.message, { cause: loss })
-        await whileClosed()
-        this.#excisions = scrubber.excisions
-        await scrubber.followReopening(async () => {
-          await open()
-          // LevelDB does not sync the new CURRENT.
-          await syncDirectoryAsync(directory)
-        })
-        // The new MANIFEST does not show earlier split keys, and the process may end before their repair.
-        if (!scrubber.hasSplitKeys) await markChecked(directory)
-      })
+      await engine.reopen(
+        SEQUENCE_RANGE,
+        async (open) => {
+          const loss = await ownership?.check()
+          if (loss !== undefined) throw new DataStoreError('IO_ERROR', loss.message, { cause: loss })
+          await whileClosed()
+          this.#excisions = scrubber.excisions
+          await scrubber.followReopening(async () => {
+            await open()
+            // LevelDB does not sync the new CURRENT.
+            await syncDirectoryAsync(directory)
+          })
+          // The new MANIFEST does not show earlier split keys, and the process may end before their repair.
+          if (!scrubber.hasSplitKeys) await markChecked(directory)
+        },
+        beforeUse,
+      )
     } catch (error) {
       if (existsSync(directory)) throw error
       // Its missing files would otherwise be reported as corruption.

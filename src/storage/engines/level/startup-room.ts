@@ -8,6 +8,9 @@
  *    is merged on its own. Only the MANIFEST changes. Newer data stays above older data, as reads require.
  * 4. Once open, the engine catches up before it is used, because a running read keeps the input of a compaction on disk.
  *
+ * A running store takes steps 2 to 4 by reopening the engine, if other files have taken the room for the merge. It cannot
+ * avoid that merge, because reads start it too.
+ *
  * An unlisted table may be the only copy of its records if the MANIFEST has lost an edit. Steps 2 and 3 therefore require
  * that every edit is valid, and that every table and the log that it names exist. A torn last edit passes that test only
  * if it never took effect, because LevelDB deletes the files that an edit replaces. Otherwise nothing is changed, and the
@@ -27,6 +30,8 @@ import { logBytes, logNumbers } from './write-ahead-log.ts'
 export const INFORMATION_LOGS: readonly string[] = ['LOG', 'LOG.old']
 /** The replay of the Raft log enlarges the merge, and takes space itself. */
 const MERGE_MARGIN = 1.5
+/** For the Raft log and the engine's small files during a reopening. */
+const REOPENING_MARGIN_BYTES = 1024 * 1024
 /** With more free space than this multiple of the pending compaction, retained inputs do not matter. */
 const AMPLE_RATIO = 4
 /** The wait is limited, because a failed compaction leaves the backlog. The first write then reports the failure. */
@@ -61,11 +66,31 @@ export async function makeRoom(directory: string, availableBytes: number): Promi
   }
 }
 
+/** Returns the free space if the merge of level 0 lacks room, but would have it after `makeRoom`. */
+export async function roomToReopen(
+  engine: LevelKvStore,
+  directory: string,
+  tables: readonly LiveTable[],
+): Promise<number | undefined> {
+  if (tablesToMove(tables).length === 0) return undefined
+  // Before the disk, so that the output of a running merge does not count twice.
+  const pendingBytes = await engine.pendingCompactionBytes(0, 0)
+  const availableBytes = (await diskSpaceOf(directory))?.availableBytes
+  if (availableBytes === undefined || availableBytes >= pendingBytes + REOPENING_MARGIN_BYTES) return undefined
+  const level0Bytes = tables.reduce((sum, { level = 0, bytes }) => sum + (level === 0 ? bytes : 0), 0)
+  const neededBytes = level0Bytes + (await engine.memtableBytes()) + REOPENING_MARGIN_BYTES
+  return availableBytes >= neededBytes ? availableBytes : undefined
+}
+
 /** Waits for the compactions of an engine that has just opened, if the disk has little room for them. */
 export async function drainIfShort(engine: LevelKvStore, directory: string): Promise<void> {
   if (!engine.hasBacklog) return
   const neededBytes = AMPLE_RATIO * (await engine.pendingCompactionBytes(0, Number.POSITIVE_INFINITY))
   if (((await diskSpaceOf(directory))?.availableBytes ?? neededBytes) >= neededBytes) return
+  await drain(engine)
+}
+
+export async function drain(engine: LevelKvStore): Promise<void> {
   for (let polls = 0; polls < BACKLOG.pollsMax && engine.hasBacklog; polls++) await sleep(BACKLOG.pollMs)
 }
 
