@@ -204,3 +204,18 @@ test('a split waits until a flush has measured the backlog and that has fallen, 
     cost.backlogMs = 0
     assert.equal((await split).length, 2)
   }))
+
+test('a waiting split slows the heavy writers, so that the backlog can fall', () =>
+  TestCluster.with(ONE_SHARD, async (cluster) => {
+    const { shard, leader } = await shardOf(cluster)
+    const cost = slowDown(leader)
+    const writeHundred = () =>
+      durationOf(async () => {
+        for (let batch = 0; batch < 20; batch++) await overwrite(cluster, 5)
+      })
+    const usualMs = await writeHundred()
+    const split = cluster.split(shard, 'm')
+    assert.ok((await writeHundred()) > 5 * usualMs)
+    cost.backlogMs = 0
+    await split
+  }))

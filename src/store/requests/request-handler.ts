@@ -88,6 +88,7 @@ export class RequestHandler {
       compactEntries: store.options.raft.compactEntries ?? DEFAULTS.raft.compactEntries,
       replicas: store.replicas,
       data: store.options.data,
+      drainBacklog: () => store.loop.admission.drainBacklog(),
       wake: (replica) => store.loop.wake(replica),
       isUnreachable: (peer) => store.loop.liveness.isUnreachable(peer),
     })

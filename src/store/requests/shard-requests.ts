@@ -30,6 +30,8 @@ export interface ShardRequestsContext {
   readonly compactEntries: number
   readonly replicas: ReadonlyMap<number, Replica>
   readonly data: Pick<DataStore, 'preImageBacklogMs' | 'preImageMsPerKey' | 'isInView' | 'overlayBytes' | 'flush'>
+  /** Slows the paced writers, who would otherwise keep the backlog above the limit for a split. */
+  readonly drainBacklog: () => void
   readonly wake: (replica: Replica) => void
   readonly isUnreachable: (store: string) => boolean
 }
@@ -120,6 +122,7 @@ export class ShardRequests {
       return
     }
     if (this.#postponesSplit(replica)) {
+      this.#context.drainBacklog()
       respondWithError(call, notReady(group, `shard ${group} waits for its store to save the old values of a snapshot`))
       return
     }

@@ -204,6 +204,11 @@ export class Admission implements AdmissionObserver {
     if (this.#waiting.size > 0) this.#reads.schedule()
   }
 
+  /** See `WritePacer.drain`. */
+  drainBacklog(): void {
+    this.#pacer.drain()
+  }
+
   close(): void {
     this.#pacer.stop()
     for (const write of this.#waiting) respondWithError(this.#remove(write), draining('none'))

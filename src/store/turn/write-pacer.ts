@@ -35,6 +35,8 @@ const SLOWDOWN_MAX = 1.5
 /** A nearly full overlay is left to the light flows. The backlog was underestimated, or pacing started late. */
 const NEARLY_FULL = 0.75
 const NEARLY_FULL_SLOWDOWN = 8
+/** How long `drain` applies that slowdown. It covers a flush at the target backlog, and the caller's next attempt. */
+const DRAIN_MS = 3_000
 /** A write with fewer than this many ahead of it in its lane will start soon. */
 const SHORT_LANE_WRITES = 64
 
@@ -60,6 +62,7 @@ export class WritePacer<Write extends PacedWrite> {
   /** Caches `isInView` for one step. */
   readonly #isInView = new Map<Replica, boolean>()
   #pacedUntilMs = Number.NEGATIVE_INFINITY
+  #drainedUntilMs = Number.NEGATIVE_INFINITY
   #steppedMs = 0
   /** Defined while there are flows. */
   #timer: Timer | undefined
@@ -117,6 +120,11 @@ export class WritePacer<Write extends PacedWrite> {
     return this.#waiting.has(write)
   }
 
+  /** Lets the backlog fall well below its target, for an operation that needs a short flush. */
+  drain(): void {
+    this.#drainedUntilMs = this.#clock.nowMs() + DRAIN_MS
+  }
+
   stop(): void {
     this.#timer?.cancel()
   }
@@ -127,7 +135,7 @@ export class WritePacer<Write extends PacedWrite> {
     if (backlogMs > FLOW.pacedBacklogMs) this.#pacedUntilMs = nowMs + LINGER_MS
     if (nowMs >= this.#pacedUntilMs) return 0
     const slowdown =
-      this.#data.overlayFullness > NEARLY_FULL
+      this.#data.overlayFullness > NEARLY_FULL || nowMs < this.#drainedUntilMs
         ? NEARLY_FULL_SLOWDOWN
         : Math.max(SLOWDOWN_MIN, Math.min(SLOWDOWN_MAX, backlogMs / FLOW.targetBacklogMs))
     return slowdown * this.#data.preImageMsPerKey * this.#flows.size
