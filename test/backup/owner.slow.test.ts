@@ -54,7 +54,8 @@ test('a renamed copy of a data directory changes nothing in the folder until it 
     assert.match(ran.stderr, /--adopt prod\b/)
     assert.deepEqual(filesIn(folder), before)
   }
-  assertExit(await run(['-e', copy.base, 'backup', folder, '--adopt', 'prod']), 0)
+  const adopting = await run(['-e', copy.base, 'backup', folder, '--adopt', 'prod', '--keep', '1'])
+  assert.equal(JSON.parse(adopting.stdout).removed, 0)
   assert.equal(JSON.parse((await run(['-e', copy.base, 'backup', folder, '--keep', '1'])).stdout).removed, 3)
   await copy.node.stop()
 })

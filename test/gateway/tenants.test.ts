@@ -141,6 +141,8 @@ test("a token with prefixes sees neither the backup's location nor other ranges"
   const read = async (path: string, name: string) => (await fetch(base + path, as(name))).text()
   await poll('the store has registered', WAIT_MS, async () => (await read('/identity', 'a')).includes('incarnations'))
   const cluster = JSON.parse(await read('/identity', 'a')).incarnations
+  const hasDisks = async (name: string) => 'diskCapacities' in JSON.parse(await read('/identity?disks=true', name))
+  assert.deepEqual([await hasDisks('a'), await hasDisks('b')], [true, false])
   const status = { location: 's3://hidden/",token="b', intervalSeconds: 1, lagSeconds: 999, cluster }
   await fetch(`${base}/kv/flotilla/backups/0`, { ...post(status), method: 'PUT' })
   for (const path of ['/health', '/metrics'])

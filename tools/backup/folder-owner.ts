@@ -11,7 +11,7 @@ import { CliError, EXIT, printable, type Session, shellWord } from '../cli/index
 import { withRetries } from '../cli/retry.ts'
 import { type Cluster, identifyCluster, matchesName, sharesId } from '../transfer/identity.ts'
 import { readCheckpoint } from './checkpoint.ts'
-import { backupsIn } from './folders.ts'
+import { backupsIn, backupsOf } from './folders.ts'
 import { Log, timeOf } from './log/log.ts'
 import type { Manifest } from './manifest.ts'
 import { requestAll } from './storage/read-ahead.ts'
@@ -65,6 +65,11 @@ function claimsIn(repository: Storage): Promise<Claim[][]> {
 function ownerOf(series: readonly Claim[][], ids: readonly string[]): string | undefined {
   const named = series.flatMap((claims) => newestNamed(claims, ids) ?? [])
   return named.sort((one, other) => Date.parse(one.takenAt) - Date.parse(other.takenAt)).at(-1)?.clusterName
+}
+
+/** Whether the cluster's newest complete backup has another name. It may then be a copy's, and must not displace others. */
+export async function isTakeover(folder: Storage, { ids, name }: Cluster): Promise<boolean> {
+  return !matchesName((await backupsOf(folder, ids)).at(-1)?.manifest.clusterName, name)
 }
 
 /** Stores are replaced over time, so each claim links the cluster to earlier ids. */

@@ -20,7 +20,7 @@ import { verifyRepository } from './verify-repository.ts'
 
 const LISTED_MAX = 10
 /** The shards' sizes are rough, and an overestimate must not keep `--keep` from making room. */
-const ESTIMATE_SHARE = 0.5
+const ESTIMATE_SHARE = 0.8
 /** The size of an incremental backup is unknown, but a retry with less than this much more room would hardly succeed. */
 const INCREMENTAL_ROOM_FACTOR = 1.1
 /** The unit of `Stats.blocks`. */
@@ -47,7 +47,7 @@ interface FailedBackup {
 type RoomPlan =
   | { readonly kind: 'prune'; readonly newest: Complete; readonly keepMax: number }
   | { readonly kind: 'corrupt'; readonly problem: string }
-  | { readonly kind: 'insufficient' }
+  | { readonly kind: 'insufficient' | 'adopting' }
 
 /** Both the deletion and the advice follow this plan, so that no `--keep` is suggested that would then be refused. */
 export async function planRoom(session: Session, failed: FailedBackup, ids: readonly string[]): Promise<RoomPlan> {
@@ -121,6 +121,12 @@ export function explainFullFolder(
   switch (room.kind) {
     case 'insufficient':
       return explain(error, folder, 'Enlarge the volume or use another; deleting older backups would not free enough')
+    case 'adopting':
+      return explain(
+        error,
+        folder,
+        'Enlarge the volume, or delete backups by hand; a run that adopts a folder deletes none',
+      )
     case 'corrupt': {
       const advice = `No backup is deleted to make room, because ${room.problem}. Delete the corrupt backups, or enlarge the volume`
       const next = `flotilla backup-verify ${shellWord(folder.location)}    finds the corrupt backups`

@@ -1,5 +1,6 @@
 /** One run of `flotilla backup`: it verifies the folder's owner, takes the lease, writes a backup and prunes the others. */
 import { type Session, write } from '../cli/index.ts'
+import { isTakeover } from './folder-owner.ts'
 import type { Complete } from './folders.ts'
 import { explainFullFolder, isVolumeFull, planRoom } from './full-volume.ts'
 import type { Claimant } from './lease.ts'
@@ -19,12 +20,19 @@ export interface Taken extends Complete {
 }
 
 export async function takeBackup(session: Session, options: RunOptions): Promise<Taken> {
-  const { folder, owner, keep, command } = options
-  const resumeCommand = keep === undefined ? command : `${command} --keep ${keep}`
-  const { ids } = await owner.verify(session)
+  const { folder, owner, command } = options
+  const resumeCommand = options.keep === undefined ? command : `${command} --keep ${options.keep}`
+  const cluster = await owner.verify(session)
+  const mayDelete = !(await isTakeover(folder, cluster))
+  const keep = mayDelete ? options.keep : undefined
+  if (keep !== options.keep)
+    await write(
+      session.context.stderr,
+      'warning: --keep applies from the next backup, because this one adopts the folder\n',
+    )
   for (let removed = 0; ; ) {
     try {
-      const taken = await writeAndPrune(session, { ...options, resumeCommand })
+      const taken = await writeAndPrune(session, { ...options, keep, resumeCommand })
       if (await folder.volume?.isNearlyFull(folder.location)) {
         const advice = 'a store on the same disk may reject writes. Enlarge it, or lower --keep'
         await write(session.context.stderr, `warning: the volume of ${folder.location} is nearly full, so ${advice}\n`)
@@ -32,7 +40,7 @@ export async function takeBackup(session: Session, options: RunOptions): Promise
       return { ...taken, removed: removed + taken.removed }
     } catch (error) {
       if (!isVolumeFull(error)) throw error
-      const room = await planRoom(session, options, ids)
+      const room = mayDelete ? await planRoom(session, options, cluster.ids) : ({ kind: 'adopting' } as const)
       const mayHelp = room.kind === 'prune' && keep !== undefined && keep <= room.keepMax && removed === 0
       removed = mayHelp ? (await prune(folder, room.newest, keep)).removed : 0
       if (removed === 0) throw await explainFullFolder(error, folder, room, command)

@@ -16,6 +16,8 @@ const STORES_CACHE_MS = 5_000
 export class MeasuredVolume implements Volume {
   readonly #session: Session
   #stores: { readonly untilMs: number; readonly capacities: Promise<readonly number[]> } | undefined
+  /** Outlasts a lookup that fails, or that a store misses. */
+  readonly #known = new Set<number>()
   #shortfallBytes = 0
 
   constructor(session: Session) {
@@ -60,7 +62,8 @@ export class MeasuredVolume implements Volume {
     const nowMs = this.#session.context.clock.nowMs()
     if (this.#stores === undefined || nowMs >= this.#stores.untilMs)
       this.#stores = { untilMs: nowMs + STORES_CACHE_MS, capacities: diskCapacities(this.#session) }
-    return (await this.#stores.capacities).includes(capacityBytes)
+    for (const capacity of await this.#stores.capacities) this.#known.add(capacity)
+    return this.#known.has(capacityBytes)
   }
 }
 
