@@ -7,7 +7,8 @@ import path from 'node:path'
 import { type TestContext, test } from 'node:test'
 import type { Clock, DiskState } from '../../../src/base/index.ts'
 import { LevelKvStore } from '../../../src/storage/engines/level/index.ts'
-import { Manifest } from '../../../src/storage/engines/level/manifest.ts'
+import { type LiveTable, Manifest } from '../../../src/storage/engines/level/manifest.ts'
+import { roomToReopen } from '../../../src/storage/engines/level/startup-room.ts'
 import { expansionOf, TableExpansion } from '../../../src/storage/engines/level/table-expansion.ts'
 import {
   type Compression,
@@ -154,6 +155,29 @@ test('a running store merges level 0 on its own if the merge with level 1 has lo
       [6, 1],
     ],
   )
+})
+
+test('the engine is not reopened if the merge after that of level 0 would not fit', async (t) => {
+  const directory = temporaryDirectory()
+  const stats = await fs.statfs(directory)
+  let freeMiB = 0
+  const statfs = t.mock.method(fs, 'statfs', async () => ({ ...stats, bavail: (freeMiB * MiB) / stats.bsize }))
+  syncBuiltinESMExports()
+  t.after(() => {
+    statfs.mock.restore()
+    syncBuiltinESMExports()
+  })
+  const tables = [9, 3, 3, 3].map((sizeMiB, index) => ({ level: index === 0 ? 1 : 0, bytes: sizeMiB * MiB }))
+  const reopensWith = async (availableMiB: number, memtableMiB: number): Promise<boolean> => {
+    freeMiB = availableMiB
+    const engine = {
+      tableBytes: 8 * MiB,
+      memtableBytes: async () => memtableMiB * MiB,
+      pendingCompactionBytes: async () => (18 + memtableMiB) * MiB,
+    }
+    return (await roomToReopen(engine as unknown as LevelKvStore, directory, tables as LiveTable[])) !== undefined
+  }
+  assert.deepEqual([await reopensWith(14, 2), await reopensWith(18, 2), await reopensWith(14, 0)], [false, true, true])
 })
 
 test('merging the memtable with the tables needs room for both', async (t) => {

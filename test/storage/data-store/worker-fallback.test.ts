@@ -8,6 +8,7 @@ import { decodeBlock, RecordPacker } from '../../../src/chunks/index.ts'
 import { BUILD_ID } from '../../../src/installation/index.ts'
 import { encodeRecord } from '../../../src/machine/kv/record.ts'
 import { LevelKvStore } from '../../../src/storage/engines/level/index.ts'
+import { LinkServer } from '../../../src/storage/engines/level/worker-link.ts'
 import { type DataStore, openDataStore } from '../../../src/storage/index.ts'
 import { runTask } from '../../../src/storage/snapshot/tasks.ts'
 import {
@@ -140,4 +141,21 @@ test('a task opens only a database that it shares with the store', async (t) => 
   })
   await assert.rejects(LevelKvStore.open({ ...options, directory: unshared, link: server.link }), /exists/)
   assert.equal(server.isAttached, false)
+})
+
+test('a reopening does not wait for a task that ends as it begins', async (t) => {
+  const options = { directory: path.join(temporaryDirectory(), 'level'), cacheBytes: 0, writeBufferBytes: 1 << 18 }
+  const engine = await LevelKvStore.open(options)
+  t.after(() => engine.close())
+  const server = engine.serveWorker()
+  const task = await LevelKvStore.open({ ...options, link: server.link })
+  await task.exclusively(async () => {})
+  // The reopening has then listed the task.
+  t.mock.method(server, 'suspend', async () => {
+    await task.close()
+    server.close()
+    await LinkServer.prototype.suspend.call(server)
+  })
+  await engine.exclusively(() => engine.reopen({ start: 'a', end: 'b' }, (open) => open()))
+  assert.equal(engine.reopenings, 1)
 })

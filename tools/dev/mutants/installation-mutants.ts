@@ -35,6 +35,14 @@ export const INSTALLATION_MUTANTS: readonly Mutant[] = [
     breaks: 'a task that was repeated on the main thread cannot also run in a worker',
   },
   {
+    id: 'wait for a task that has ended to suspend its handle',
+    area: 'installation',
+    file: 'src/storage/engines/level/worker-link.ts',
+    before: 'if (this.#isClosed) return Promise.resolve()',
+    after: '',
+    breaks: 'a reopening of the engine ends',
+  },
+  {
     id: 'let a worker open a database that it does not share',
     area: 'installation',
     file: 'src/storage/engines/level/level-kv-store.ts',

@@ -7,7 +7,7 @@ import { logBytes } from './write-ahead-log.ts'
 const MiB = 1024 * 1024
 /** LevelDB compacts level 0 at this number of tables, and level 1 at this size. */
 export const LEVEL_0_TABLES_MAX = 4
-const LEVEL_1_BYTES_MAX = 10 * MiB
+export const LEVEL_1_BYTES_MAX = 10 * MiB
 /** The memtables and the unflushed writes can add this many tables to level 0. */
 const ARRIVING_TABLES = 3
 /** With more free space than this multiple of a pending compaction, its files are not listed. */

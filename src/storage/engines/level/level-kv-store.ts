@@ -94,6 +94,7 @@ const NO_KEYS = { start: '\x00', end: '\x00\x00' }
 export class LevelKvStore implements KvStore {
   /** The compression of new tables from the next `reopen` on. */
   compression: Compression
+  readonly tableBytes: number
   readonly #handle: LevelHandle
   readonly #level: Level
   readonly #verifier: ReadVerifier | undefined
@@ -113,6 +114,7 @@ export class LevelKvStore implements KvStore {
     this.#verifier = verifier
     this.#handle = handle
     this.#level = level
+    this.tableBytes = options.tableBytes ?? tableBytesFor()
     this.#writeBufferBytes = writeBufferBytes
     const countTables = (): number => (handle.isOpen ? level0Tables(level) : 0)
     // The time to drain level 0 follows its bytes, so a large memtable must not shorten the delay per byte.

@@ -21,7 +21,7 @@ import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { diskSpaceOf } from '../../directory/disk-space.ts'
 import { engineError } from '../engine-error.ts'
-import { unlistedTables } from './compaction-space.ts'
+import { LEVEL_1_BYTES_MAX, unlistedTables } from './compaction-space.ts'
 import { KernelLock } from './kernel-lock.ts'
 import type { LevelKvStore } from './level-kv-store.ts'
 import { LEVELS, type LiveTable, Manifest, nameOf } from './manifest.ts'
@@ -32,6 +32,8 @@ export const INFORMATION_LOGS: readonly string[] = ['LOG', 'LOG.old']
 const MERGE_MARGIN = 1.5
 /** For the Raft log and the engine's small files during a reopening. */
 const REOPENING_MARGIN_BYTES = 1024 * 1024
+/** A new table ends once it overlaps ten table sizes of the next level, and touches one more at each end. */
+const OVERLAPPED_TABLES_MAX = 12
 /** With more free space than this multiple of the pending compaction, retained inputs do not matter. */
 const AMPLE_RATIO = 4
 /** The wait is limited, because a failed compaction leaves the backlog. The first write then reports the failure. */
@@ -77,9 +79,14 @@ export async function roomToReopen(
   const pendingBytes = await engine.pendingCompactionBytes(0, 0)
   const availableBytes = (await diskSpaceOf(directory))?.availableBytes
   if (availableBytes === undefined || availableBytes >= pendingBytes + REOPENING_MARGIN_BYTES) return undefined
-  const level0Bytes = tables.reduce((sum, { level = 0, bytes }) => sum + (level === 0 ? bytes : 0), 0)
-  const neededBytes = level0Bytes + (await engine.memtableBytes()) + REOPENING_MARGIN_BYTES
-  return availableBytes >= neededBytes ? availableBytes : undefined
+  const bytesAt = (at: number): number => tables.reduce((sum, { level, bytes }) => sum + (level === at ? bytes : 0), 0)
+  const mergedBytes = bytesAt(0) + (await engine.memtableBytes())
+  // If the result overfills level 1, LevelDB at once merges one of its tables with those that have moved down.
+  const nextBytes =
+    mergedBytes > LEVEL_1_BYTES_MAX
+      ? engine.tableBytes + Math.min(bytesAt(1), OVERLAPPED_TABLES_MAX * engine.tableBytes)
+      : 0
+  return availableBytes >= Math.max(mergedBytes, nextBytes) + REOPENING_MARGIN_BYTES ? availableBytes : undefined
 }
 
 /** Waits for the compactions of an engine that has just opened, if the disk has little room for them. */

@@ -79,6 +79,8 @@ export class LinkServer implements Suspendable {
   }
 
   suspend(): Promise<void> {
+    // The task may have ended since the caller listed it.
+    if (this.#isClosed) return Promise.resolve()
     return new Promise((resolve) => {
       this.#onSuspended = resolve
       this.#command('suspend')
