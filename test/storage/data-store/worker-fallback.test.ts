@@ -21,6 +21,7 @@ import {
 } from '../../../src/storage/snapshot/worker.ts'
 import { WorkerPool } from '../../../src/storage/snapshot/worker-pool.ts'
 import type { Attempt } from '../../../src/storage/snapshot/worker-protocol.ts'
+import { poll } from '../../../tools/dev/cluster/poll.ts'
 import { testClock } from './clock.ts'
 import { bytes, temporaryDirectory, text, withCode } from './support.ts'
 
@@ -152,8 +153,9 @@ test('a reopening does not wait for a task that ends as it begins', async (t) =>
   await task.exclusively(async () => {})
   // The reopening has then listed the task.
   t.mock.method(server, 'suspend', async () => {
+    const close = t.mock.method(server, 'close')
     await task.close()
-    server.close()
+    await poll('the link to close', 10_000, () => close.mock.callCount() > 0)
     await LinkServer.prototype.suspend.call(server)
   })
   await engine.exclusively(() => engine.reopen({ start: 'a', end: 'b' }, (open) => open()))
