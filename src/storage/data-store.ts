@@ -326,6 +326,8 @@ export interface DataStore {
    * It is a quick estimate unless it comes close to `availableBytes`. Never rejects.
    */
   pendingCompactionBytes(availableBytes: number): Promise<number>
+  /** Whether LevelDB is compacting level 0 or 1, or is about to. That ends without further writes. */
+  readonly hasCompactionBacklog: boolean
   /** Whether the disk is below its reserve, and a flush could make LevelDB start a compaction that does not fit. */
   lacksRoomToFlush(context: SpaceContext): Promise<boolean>
   /**

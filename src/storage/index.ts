@@ -32,6 +32,7 @@ export { DiskProbe, type DiskRole } from './directory/disk-probe.ts'
 export {
   assessDisk,
   type CompactionSpace,
+  compactionRoomBytes,
   DISK_LIMITS_DEFAULT,
   type DiskAmount,
   type DiskAssessment,

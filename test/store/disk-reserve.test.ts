@@ -118,9 +118,13 @@ test('above the reserve, writes that add data are rejected while the pending com
     let pendingBytes = 0
     options.data.pendingCompactionBytes = async () => pendingBytes
     await client.put('a', 'one')
+    const { disk } = cluster.store('s1')
+    await poll('a measurement', WAIT_MS, () => disk.figures !== undefined)
+    assert.equal(disk.spareBytes, AMPLE - GiB / 3)
 
     pendingBytes = AMPLE - GiB / 4
     await settled(cluster, 'full', 's1')
+    assert.ok(disk.spareBytes < 0)
     await assert.rejects(client.put('b', 'two'), isDiskFull)
     await client.del('a')
     pendingBytes = AMPLE

@@ -284,3 +284,43 @@ for (const [reason, change] of Object.entries(ENDS_OF_POSTPONEMENT)) {
     await store.maintenance.stop(false)
   })
 }
+
+/** A store whose overlay is full, and whose next flushes would leave the engine's backlog too little room. */
+function storeWithBacklog() {
+  const clock = new VirtualClock()
+  const { store, replica } = storeWith(clock, [])
+  const disk = Object.assign(store.disk, { spareBytes: 10 * MiB })
+  Object.assign(store.loop, { stats: { flushSeconds: { observe: () => {} } } })
+  Object.assign(replica, { estimatedIndex: 5, queue: { isEmpty: true } })
+  const data = Object.assign(store.options.data, {
+    overlayBytes: 4 * MiB,
+    wantsFlush: true,
+    hasCompactionBacklog: true,
+    flushes: 0,
+    flush: async () => {
+      data.flushes++
+    },
+  })
+  new Maintenance(store, {} as SnapshotSender).start(() => {})
+  const flushesAfter = (ms: number): number => {
+    clock.advance(ms)
+    return data.flushes
+  }
+  return { data, disk, flushesAfter }
+}
+
+test("a flush waits up to a second for the engine's backlog if room is short", () => {
+  const { flushesAfter } = storeWithBacklog()
+  assert.equal(flushesAfter(900), 0)
+  assert.equal(flushesAfter(100), 1)
+})
+
+test('a flush stops waiting when the backlog has ended, or the disk has room for it', () => {
+  for (const change of [{ data: { hasCompactionBacklog: false } }, { disk: { spareBytes: 16 * MiB } }]) {
+    const { data, disk, flushesAfter } = storeWithBacklog()
+    assert.equal(flushesAfter(300), 0)
+    Object.assign(data, change.data)
+    Object.assign(disk, change.disk)
+    assert.equal(flushesAfter(100), 1)
+  }
+})

@@ -67,6 +67,11 @@ const NO_COMPACTIONS: CompactionSpace = { compactingBytes: 0, pendingBytes: 0 }
 /** The shares of the reserve that stay free beside a pending compaction, for the writes until the next measurement. */
 const PENDING_MARGIN = { full: 1 / 3, exhausted: 1 / 8 }
 
+/** The free space that writes need beside a pending compaction of this size. */
+export function compactionRoomBytes(reserve: number, pendingBytes: number): number {
+  return pendingBytes + PENDING_MARGIN.full * reserve
+}
+
 /** The free space below which a disk enters each state. Writes that add data are rejected from `full` on. */
 function diskThresholds(
   reserve: number,
@@ -76,7 +81,7 @@ function diskThresholds(
   if (reserve === 0) return { full: 0, exhausted: 0 }
   const exhausted = Math.max(reserve / 2, pendingBytes + PENDING_MARGIN.exhausted * reserve)
   // A requested compaction may borrow from the first half of the reserve.
-  const full = Math.max(reserve - compactingBytes, pendingBytes + PENDING_MARGIN.full * reserve, exhausted)
+  const full = Math.max(reserve - compactingBytes, compactionRoomBytes(reserve, pendingBytes), exhausted)
   return { full, exhausted }
 }
 

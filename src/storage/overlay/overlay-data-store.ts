@@ -465,6 +465,10 @@ export class OverlayDataStore implements DataStore {
     return (await this.#parts.level?.pendingCompactionBytes(this.overlayBytes, availableBytes)) ?? 0
   }
 
+  get hasCompactionBacklog(): boolean {
+    return this.#parts.level?.hasBacklog === true
+  }
+
   lacksRoomToFlush(context: SpaceContext): Promise<boolean> {
     return this.#reclaimer.lacksRoomToWrite(context)
   }

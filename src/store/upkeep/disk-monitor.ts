@@ -9,6 +9,7 @@ import { alignedDelayMs, type DiskState, type DiskStats, isBelowReserve, type Ti
 import {
   assessDisk,
   type CompactionSpace,
+  compactionRoomBytes,
   type DataStore,
   type DiskAssessment,
   type DiskLimits,
@@ -38,6 +39,7 @@ export class DiskMonitor {
   /** Defined while `#figures` describe the log disk. */
   #dataFigures: DiskStats | undefined
   #awaitsCompaction = false
+  #spareBytes = Number.POSITIVE_INFINITY
   #timer: Timer | undefined
   #stopped = false
 
@@ -74,6 +76,11 @@ export class DiskMonitor {
   /** Whether writes are rejected only because the engine's pending compaction lacks room. */
   get awaitsCompaction(): boolean {
     return this.#awaitsCompaction
+  }
+
+  /** The free space beyond what the engine's pending compaction needs. Writes are rejected once it is negative. */
+  get spareBytes(): number {
+    return this.#spareBytes
   }
 
   start(): void {
@@ -130,6 +137,8 @@ export class DiskMonitor {
     const now = dataDisk ? assessDisk(space, diskLimits, before, { compactingBytes: 0, pendingBytes }) : engine
     this.#assessment = now
     this.#awaitsCompaction = isBelowReserve(now.state) && !isBelowReserve(assessDisk(space, diskLimits, before).state)
+    const reserve = reserveBytes(diskLimits, capacityBytes)
+    this.#spareBytes = availableBytes + viewBytes - compactionRoomBytes(reserve, compactions.pendingBytes)
     this.#figures = this.#figuresOf(space, now)
     this.#dataFigures = dataDisk && this.#figuresOf(dataDisk, engine)
     this.#emitEvents(this.#figures, before, now)
@@ -139,7 +148,7 @@ export class DiskMonitor {
     const endedBytes = viewBytes - freeableBytes(viewSpace)
     const disk = {
       availableBytes: availableBytes + endedBytes,
-      reserveBytes: reserveBytes(diskLimits, capacityBytes),
+      reserveBytes: reserve,
       stateWith: (bytes: number) => assessEngineDisk(endedBytes + bytes).state,
     }
     this.#onMeasured(planViews(disk, viewSpace))

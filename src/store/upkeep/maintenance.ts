@@ -35,10 +35,14 @@ const LOG_COLLECTION_MS_MAX = 60_000
 const LOG_UNFINISHED = `the Raft log still has garbage after ${LOG_COLLECTION_MS_MAX / 1000} s; run the command again`
 /** A flush waits for room only until the unflushed log entries take this share of the free space. */
 const POSTPONED_LOG_SHARE_MAX = 1 / 2
+/** The longest interval between flushes that wait for the engine's compactions. */
+const BACKLOG_WAIT_MS_MAX = 1_000
+/** A flush takes its size twice, as a table and in the merge. The disk was measured before the previous one. */
+const BACKLOG_ROOM_FACTOR = 4
 const STOPPING = 'the store is stopping'
 
 type Host = StoreContext & {
-  readonly disk: Pick<DiskMonitor, 'state' | 'figures' | 'dataFigures' | 'measure'>
+  readonly disk: Pick<DiskMonitor, 'state' | 'figures' | 'dataFigures' | 'spareBytes' | 'measure'>
   readonly settings: Pick<SettingsCache, 'config'>
 }
 
@@ -144,7 +148,8 @@ export class Maintenance {
     const nowMs = clock.nowMs()
     this.#sweep(nowMs)
     const isFlushDue = !this.#defersFlushes && nowMs - this.#lastFlushMs >= FLUSH_AFTER_MS
-    if (data.wantsFlush || this.#logs.wantsFlush || isFlushDue) this.#startFlush(nowMs)
+    const wantsFlush = data.wantsFlush || this.#logs.wantsFlush || isFlushDue
+    if (wantsFlush && !this.#awaitsBacklog(nowMs)) this.#startFlush(nowMs)
     if (nowMs - this.#lastRollMs >= LOAD_ROLL_MS) {
       this.#round++
       let sampled = 0
@@ -178,6 +183,16 @@ export class Maintenance {
   #collectLogGarbage(): void {
     this.#store.options.log.collectGarbage(this.#logs.isUrgent)
     this.#store.loop.writeSoon()
+  }
+
+  /**
+   * Lets the engine catch up before its pending compaction outgrows the free space. Writers then slow down, instead of
+   * being rejected for a merge whose output may be far smaller than its input.
+   */
+  #awaitsBacklog(nowMs: number): boolean {
+    const { options, disk } = this.#store
+    const isShort = disk.spareBytes < BACKLOG_ROOM_FACTOR * options.data.overlayBytes && !isBelowReserve(disk.state)
+    return isShort && nowMs - this.#lastFlushMs < BACKLOG_WAIT_MS_MAX && options.data.hasCompactionBacklog
   }
 
   #startFlush(nowMs: number): void {
