@@ -281,6 +281,7 @@ export interface DataStore {
   /** Unflushed bytes. Above `storage.overlayBytes`, the caller should stop applying until a flush completes. */
   readonly overlayBytes: number
   readonly overFull: boolean
+  readonly overlayBytesMax: number
   /** The share of the overlay's limit that is in use. Above 1, it is `overFull`. */
   readonly overlayFullness: number
   /** Whether a flush should start now. Always true while `overFull`. */

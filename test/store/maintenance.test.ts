@@ -293,10 +293,13 @@ function storeWithBacklog() {
   Object.assign(store.loop, { stats: { flushSeconds: { observe: () => {} } } })
   Object.assign(replica, { estimatedIndex: 5, queue: { isEmpty: true } })
   const data = Object.assign(store.options.data, {
-    overlayBytes: 4 * MiB,
+    overlayBytes: MiB,
+    overlayBytesMax: 4 * MiB,
+    preImageBacklogMs: 0,
     wantsFlush: true,
     hasCompactionBacklog: true,
     flushes: 0,
+    overFull: true,
     flush: async () => {
       data.flushes++
     },
@@ -315,12 +318,18 @@ test("a flush waits up to a second for the engine's backlog if room is short", (
   assert.equal(flushesAfter(100), 1)
 })
 
-test('a flush stops waiting when the backlog has ended, or the disk has room for it', () => {
-  for (const change of [{ data: { hasCompactionBacklog: false } }, { disk: { spareBytes: 16 * MiB } }]) {
-    const { data, disk, flushesAfter } = storeWithBacklog()
-    assert.equal(flushesAfter(300), 0)
-    Object.assign(data, change.data)
-    Object.assign(disk, change.disk)
-    assert.equal(flushesAfter(100), 1)
-  }
-})
+const ENDS_OF_WAITING: Record<string, (store: ReturnType<typeof storeWithBacklog>) => void> = {
+  'the backlog has ended': ({ data }) => Object.assign(data, { hasCompactionBacklog: false }),
+  'the disk has room for it': ({ disk }) => Object.assign(disk, { spareBytes: 16 * MiB }),
+  'writes are rejected anyway': ({ disk }) => Object.assign(disk, { state: 'full' }),
+  'writes are paced': ({ data }) => Object.assign(data, { preImageBacklogMs: 300 }),
+}
+
+for (const [reason, change] of Object.entries(ENDS_OF_WAITING)) {
+  test(`a flush stops waiting for the engine when ${reason}`, () => {
+    const store = storeWithBacklog()
+    assert.equal(store.flushesAfter(300), 0)
+    change(store)
+    assert.equal(store.flushesAfter(100), 1)
+  })
+}

@@ -67,9 +67,9 @@ const NO_COMPACTIONS: CompactionSpace = { compactingBytes: 0, pendingBytes: 0 }
 /** The shares of the reserve that stay free beside a pending compaction, for the writes until the next measurement. */
 const PENDING_MARGIN = { full: 1 / 3, exhausted: 1 / 8 }
 
-/** The free space that writes need beside a pending compaction of this size. */
+/** The free space that writes need beside a pending compaction of this size. Without a reserve, they need none. */
 export function compactionRoomBytes(reserve: number, pendingBytes: number): number {
-  return pendingBytes + PENDING_MARGIN.full * reserve
+  return reserve === 0 ? Number.NEGATIVE_INFINITY : pendingBytes + PENDING_MARGIN.full * reserve
 }
 
 /** The free space below which a disk enters each state. Writes that add data are rejected from `full` on. */

@@ -349,6 +349,10 @@ export class OverlayDataStore implements DataStore {
     return this.#overlay.bytes
   }
 
+  get overlayBytesMax(): number {
+    return this.#parts.overlayBytesMax
+  }
+
   get overFull(): boolean {
     return this.overlayFullness > 1
   }

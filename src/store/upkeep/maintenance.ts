@@ -37,7 +37,7 @@ const LOG_UNFINISHED = `the Raft log still has garbage after ${LOG_COLLECTION_MS
 const POSTPONED_LOG_SHARE_MAX = 1 / 2
 /** The longest interval between flushes that wait for the engine's compactions. */
 const BACKLOG_WAIT_MS_MAX = 1_000
-/** A flush takes its size twice, as a table and in the merge. The disk was measured before the previous one. */
+/** A full overlay takes its size twice, as a table and in the merge. The disk was measured before the previous flush. */
 const BACKLOG_ROOM_FACTOR = 4
 const STOPPING = 'the store is stopping'
 
@@ -191,8 +191,11 @@ export class Maintenance {
    */
   #awaitsBacklog(nowMs: number): boolean {
     const { options, disk } = this.#store
-    const isShort = disk.spareBytes < BACKLOG_ROOM_FACTOR * options.data.overlayBytes && !isBelowReserve(disk.state)
-    return isShort && nowMs - this.#lastFlushMs < BACKLOG_WAIT_MS_MAX && options.data.hasCompactionBacklog
+    const { data } = options
+    const isShort = disk.spareBytes < BACKLOG_ROOM_FACTOR * data.overlayBytesMax && !isBelowReserve(disk.state)
+    // The pacer slows the writers already, and relies on prompt flushes.
+    if (!isShort || data.preImageBacklogMs > FLOW.pacedBacklogMs) return false
+    return nowMs - this.#lastFlushMs < BACKLOG_WAIT_MS_MAX && data.hasCompactionBacklog
   }
 
   #startFlush(nowMs: number): void {

@@ -262,6 +262,13 @@ test('the pending compaction counts level 0, the memtable and the unflushed writ
   assert.equal(await pendingMiB(1_000), 8 + 2 * 16)
 })
 
+test("the data store reports the engine's backlog", async (t) => {
+  const store = await open(t)
+  assert.equal(store.hasCompactionBacklog, false)
+  t.mock.getter(LevelKvStore.prototype, 'hasBacklog', () => true)
+  assert.equal(store.hasCompactionBacklog, true)
+})
+
 test("a compaction waits for the engine's own only while room is short and writes are accepted", async (t) => {
   const store = await open(t)
   await put(store, 'a', 1, randomBytes).flush()
