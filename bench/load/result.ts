@@ -64,6 +64,7 @@ export class ResultRecorder {
   readonly #seconds: number
   #puts = 0
   #gets = 0
+  #firstSuccessMs = Number.POSITIVE_INFINITY
 
   constructor(windowMs: number) {
     this.#seconds = windowMs / 1000
@@ -83,6 +84,7 @@ export class ResultRecorder {
     this.service.record(serviceMs)
     if (isGet) this.get.record(latencyMs)
     else this.put.record(latencyMs)
+    if (intoWindowMs < this.#firstSuccessMs) this.#firstSuccessMs = intoWindowMs
     if (intoWindowMs >= this.#seconds * 1000) return
     if (isGet) this.#gets++
     else this.#puts++
@@ -101,13 +103,15 @@ export class ResultRecorder {
     all.add(this.get)
     const { operations, errorCount } = this
     const sorted = [...this.#errors].sort(([left], [right]) => (left < right ? -1 : 1))
+    // A system that is slower than one operation per window still has a rate, with which it can be compared.
+    const rate = operations === 0 ? 1000 / this.#firstSuccessMs : operations / elapsedSeconds
     return {
       seconds: elapsedSeconds,
       operations,
       puts: this.#puts,
       gets: this.#gets,
       absent: this.absent,
-      operationsPerSecond: elapsedSeconds === 0 ? 0 : operations / elapsedSeconds,
+      operationsPerSecond: elapsedSeconds === 0 ? 0 : rate,
       perSecond: [...this.#perSecond.subarray(0, Math.max(1, Math.floor(elapsedSeconds)))],
       latency: all.summary(),
       putLatency: this.put.summary(),
