@@ -20,11 +20,12 @@ const range = (length: number): string[] => Array.from({ length }, (_, i) => pad
 const take = async (queue: Queue, wait = 0): Promise<Item> =>
   (await queue.take({ ...TAKE, wait })) ?? assert.fail('the queue is empty')
 const order = defineMachine({ name: 'order', apply: (tx, key) => Queue.pushIn(tx.json(), 'orders', key) })
+/** The gate uses one store, so that machine load cannot cause an election. */
+const STORES = Math.min(3, scaled(1))
 let db: Cluster
 
 before(async () => {
-  // The gate uses one store, so that machine load cannot cause an election.
-  db = await createCluster({ stores: Math.min(3, scaled(1)), shards: 1, machines: [order] })
+  db = await createCluster({ stores: STORES, shards: 1, machines: [order] })
 })
 after(() => db.close())
 
@@ -43,7 +44,8 @@ test('many jobs are each delivered once, can all be in progress, and leave one k
   const queue = new Queue(db, 'wide')
   await queue.take(TAKE)
   await Promise.all(range(jobs).map((value) => queue.push(value)))
-  const items = await Promise.all(range(jobs).map(() => take(queue)))
+  // A former leader's last round can lock jobs for callers that have left it. They are unavailable until it undoes that.
+  const items = await Promise.all(range(jobs).map(() => take(queue, STORES === 1 ? 0 : 10_000)))
   assert.deepEqual(items.map(text).sort(), range(jobs))
   assert.equal(await queue.take(TAKE), undefined)
   assert.deepEqual(await queue.counts(), { ...EMPTY, active: jobs })
