@@ -121,6 +121,17 @@ for (const engine of engines.filter(({ name }) => name === 'classic-level' || na
       await reclaimed(store, context, async () => (await used()) < 1.1 * MiB)
     })
 
+    test('the space of a range delete returns although the sizes alone do not prove garbage', async (t) => {
+      const store = await filled(t)
+      // Three fifths, so that the range is less than three times its live data.
+      const keys = Array.from({ length: Math.round(0.6 * KEYS) }, (_, i) => `a${i}`).sort()
+      const sizes = { bytes: keys.join('').length, deletedBytes: keys.length * VALUE.length }
+      store.writeRun(2, { keys, ...sizes, mayExpire: false, valueAt: () => null })
+      store.setState(2, bytes('state'))
+      await store.flush()
+      await reclaimed(store, contextOf([LEFT, RIGHT]), async () => (await store.diskBytes(ALL)) < 1.5 * MiB)
+    })
+
     test('the space of values that were replaced with small ones returns', async (t) => {
       const store = await filled(t)
       await write(store, 2, 'a', bytes('small'))
