@@ -64,7 +64,8 @@ export class ResultRecorder {
   readonly #seconds: number
   #puts = 0
   #gets = 0
-  #firstSuccessMs = Number.POSITIVE_INFINITY
+  #lateSuccesses = 0
+  #lastSuccessMs = 0
 
   constructor(windowMs: number) {
     this.#seconds = windowMs / 1000
@@ -84,8 +85,11 @@ export class ResultRecorder {
     this.service.record(serviceMs)
     if (isGet) this.get.record(latencyMs)
     else this.put.record(latencyMs)
-    if (intoWindowMs < this.#firstSuccessMs) this.#firstSuccessMs = intoWindowMs
-    if (intoWindowMs >= this.#seconds * 1000) return
+    if (intoWindowMs >= this.#seconds * 1000) {
+      this.#lateSuccesses++
+      this.#lastSuccessMs = intoWindowMs
+      return
+    }
     if (isGet) this.#gets++
     else this.#puts++
     const second = Math.floor(intoWindowMs / 1000)
@@ -103,8 +107,9 @@ export class ResultRecorder {
     all.add(this.get)
     const { operations, errorCount } = this
     const sorted = [...this.#errors].sort(([left], [right]) => (left < right ? -1 : 1))
-    // A system that is slower than one operation per window still has a rate, with which it can be compared.
-    const rate = operations === 0 ? 1000 / this.#firstSuccessMs : operations / elapsedSeconds
+    // A system whose operations all outlast the window still has a rate, with which it can be compared.
+    const isLate = operations === 0 && this.#lateSuccesses > 0
+    const rate = isLate ? (1000 * this.#lateSuccesses) / this.#lastSuccessMs : operations / elapsedSeconds
     return {
       seconds: elapsedSeconds,
       operations,

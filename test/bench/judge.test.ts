@@ -187,9 +187,9 @@ test('errors are counted by code, in one order', () => {
   assert.deepEqual(result.latency, new LatencyRecorder().summary())
 })
 
-test('a window in which no operation ends has the rate of the first one that does', () => {
+test('a window in which no operation ends has the rate of those that end after it', () => {
   const recorder = new ResultRecorder(1000)
   assert.equal(recorder.result(1, undefined).operationsPerSecond, 0)
   for (const endMs of [2_000, 2_500]) recorder.succeeded(true, endMs, endMs, endMs)
-  assert.equal(recorder.result(1, undefined).operationsPerSecond, 0.5)
+  assert.equal(recorder.result(1, undefined).operationsPerSecond, 0.8)
 })

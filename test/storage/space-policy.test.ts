@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import fc from 'fast-check'
 import type { DiskStats } from '../../src/base/index.ts'
 import { MemoryDisk, MemoryKvStore } from '../../src/storage/engines/memory/index.ts'
-import { assessDisk, UNKNOWN_DISK } from '../../src/storage/index.ts'
+import { assessDisk, compactionRoomBytes, UNKNOWN_DISK } from '../../src/storage/index.ts'
 import { ChecksummedKvStore } from '../../src/storage/integrity/checksummed-kv-store.ts'
 import { engineKey, engineRange, LEDGER_RANGE } from '../../src/storage/layout.ts'
 import { RangeLedger } from '../../src/storage/space/range-ledger.ts'
@@ -82,6 +82,7 @@ test('a reserve of 0 also disables the check of the pending compaction', () => {
     assessDisk(space, { reserve: { bytes }, warnAt: [] }, UNKNOWN_DISK, { compactingBytes: 0, pendingBytes: 20 * MiB })
       .state
   assert.deepEqual([stateWith(MiB), stateWith(0)], ['exhausted', 'ample'])
+  assert.equal(compactionRoomBytes(0, 20 * MiB), Number.NEGATIVE_INFINITY)
 })
 
 test('neighbours share a compaction, and the ranges with the most garbage come first', () => {

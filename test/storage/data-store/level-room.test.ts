@@ -262,9 +262,11 @@ test('the pending compaction counts level 0, the memtable and the unflushed writ
   assert.equal(await pendingMiB(1_000), 8 + 2 * 16)
 })
 
-test("the data store reports the engine's backlog", async (t) => {
+test("the data store reports the engine's backlog and the overlay's limit", async (t) => {
   const store = await open(t)
   assert.equal(store.hasCompactionBacklog, false)
+  put(store, 'a', 1, randomBytes)
+  assert.equal(store.overlayBytes / store.overlayBytesMax, store.overlayFullness)
   t.mock.getter(LevelKvStore.prototype, 'hasBacklog', () => true)
   assert.equal(store.hasCompactionBacklog, true)
 })
