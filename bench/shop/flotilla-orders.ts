@@ -1,0 +1,38 @@
+/** The shop's operations on a Flotilla client, written as the manual advises. */
+import type { Client, Snapshot } from '../../src/index.ts'
+import { type OrderStore, PAGE_ORDERS, WrongResult } from './application.ts'
+import { advanced, customerPrefix, type Order, recordKey, rowsOf, statusKey } from './orders.ts'
+
+export function flotillaOrders(db: Client): OrderStore {
+  const records = db.json<Order>()
+  return {
+    create: (order) =>
+      db.batch(
+        rowsOf(order).map(({ key, value }, i) => ({ op: 'put', key, value, ifAbsent: i === 0 })),
+        { atomic: true },
+      ),
+    get: (id) => records.get(recordKey(id)),
+    update: (id) =>
+      db.transact(async (tx) => {
+        const old = await tx.json<Order>().get(recordKey(id))
+        if (old === undefined) throw new WrongResult(`order ${id} is missing`)
+        const order = advanced(old)
+        tx.json().put(recordKey(id), order)
+        tx.del(statusKey(old))
+        tx.put(statusKey(order), String(id))
+      }),
+    page: pageReader(db),
+  }
+}
+
+/** Returns the function that reads a page from a client or a snapshot. */
+export function pageReader(source: Client | Snapshot): OrderStore['page'] {
+  const entries = source.text()
+  const records = source.json<Order>()
+  return async (customerId) => {
+    const keys: string[] = []
+    const range = { prefix: customerPrefix(customerId), reverse: true, limit: PAGE_ORDERS }
+    for await (const { value } of entries.scan(range)) keys.push(recordKey(value))
+    return records.getMany(keys)
+  }
+}
