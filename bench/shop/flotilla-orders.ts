@@ -1,7 +1,13 @@
 /** The shop's operations on a Flotilla client, written as the manual advises. */
-import type { Client, Snapshot } from '../../src/index.ts'
+import type { Client, SnapshotView } from '../../src/index.ts'
 import { type OrderStore, PAGE_ORDERS, WrongResult } from './application.ts'
 import { advanced, customerPrefix, type Order, recordKey, rowsOf, statusKey } from './orders.ts'
+
+/** A client or a snapshot. */
+interface Source {
+  text(): Pick<SnapshotView<string>, 'scan'>
+  json<Value>(): Pick<SnapshotView<Value>, 'getMany'>
+}
 
 export function flotillaOrders(db: Client): OrderStore {
   const records = db.json<Order>()
@@ -25,8 +31,8 @@ export function flotillaOrders(db: Client): OrderStore {
   }
 }
 
-/** Returns the function that reads a page from a client or a snapshot. */
-export function pageReader(source: Client | Snapshot): OrderStore['page'] {
+/** Returns the function that reads a page of orders. */
+export function pageReader(source: Source): OrderStore['page'] {
   const entries = source.text()
   const records = source.json<Order>()
   return async (customerId) => {
