@@ -49,7 +49,7 @@ export { assertFlowLimits, FLOW, isBulk, type TrafficClass, trafficClassOf } fro
 export { fnv1a } from './fnv.ts'
 export { Histogram, quantileOf, SECONDS_BOUNDS } from './histogram.ts'
 export { INCREMENT_FAILURES, type Increment, type IncrementFailure, incremented, integerBytes } from './increment.ts'
-export { KeyMap } from './key-map.ts'
+export { hashOfKey, KeyMap } from './key-map.ts'
 export { type KeyRange, subtractRanges } from './key-range.ts'
 export { LIMITS } from './limits.ts'
 export { appended, NONE, removeAt, shorten, sortBy } from './lists.ts'

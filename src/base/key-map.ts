@@ -70,7 +70,7 @@ export class KeyMap<Value> implements Iterable<[string, Value]> {
     this.#values = appended(this.#values, value)
     const size = this.#keys.length
     if (slots !== undefined) {
-      slots[slot] = hashOf(key)
+      slots[slot] = hashOfKey(key)
       slots[slot + 1] = size
       if (4 * size > slots.length) this.#slots = doubled(slots)
     } else if (size > UNHASHED_MAX) this.#slots = slotsOf(this.#keys)
@@ -99,7 +99,7 @@ export class KeyMap<Value> implements Iterable<[string, Value]> {
 
   /** Returns the key's slot, or the empty slot where it would be inserted. */
   #find(slots: Int32Array, key: string): number {
-    const hash = hashOf(key)
+    const hash = hashOfKey(key)
     const mask = slots.length - 2
     for (let slot = hash & mask; ; slot = (slot + 2) & mask) {
       const position = positionAt(slots, slot)
@@ -114,7 +114,7 @@ function positionAt(slots: Int32Array, slot: number): number {
 
 function slotsOf(keys: readonly string[]): Int32Array {
   const slots = new Int32Array(2 * SLOTS_MIN)
-  for (const [position, key] of keys.entries()) occupy(slots, hashOf(key), position)
+  for (const [position, key] of keys.entries()) occupy(slots, hashOfKey(key), position)
   return slots
 }
 
@@ -149,7 +149,8 @@ function vacate(slots: Int32Array, vacated: number): void {
   slots[gap + 1] = 0
 }
 
-function hashOf(key: string): number {
+/** Returns 30 bits, which differ between processes. */
+export function hashOfKey(key: string): number {
   if (key !== lastKey) {
     lastKey = key
     lastHash = computeHash(key)

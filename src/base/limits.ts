@@ -101,6 +101,8 @@ export const LIMITS = {
   backupViewsReserved: 2,
   /** The most parts into which discarded ranges may cut a snapshot. A backup needs about 256. */
   pinnedViewPartsMax: 1024,
+  /** The largest `storage.cacheBytes`. The cache's addresses have 32 bits. */
+  cacheBytesMax: 16 * 1024 * MiB,
   /** A snapshot that is not read for this long is considered abandoned, and released. */
   pinnedViewIdleMsMax: 60_000,
   /** Even an active snapshot is released at this age, so that it cannot fill the disk. Enough to read a terabyte. */

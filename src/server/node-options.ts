@@ -14,6 +14,8 @@ export interface NodeOptions extends StorageOptions {
   readonly address: string
   readonly labels: Readonly<Record<string, string>>
   readonly overlayBytes: number
+  /** The size of the record cache. Defaults to a share of `memoryBytes`. */
+  readonly cacheBytes?: number | undefined
   /** See `DataStoreOptions`. */
   readonly runKeysMin?: number
   /** The disk reserve and warning thresholds. Uses the configuration defaults if absent. */

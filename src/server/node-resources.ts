@@ -1,6 +1,6 @@
 /** Opens a node's log, data store and transport, and registers them for closing. */
 
-import { type DataStore, type LogStore, openDataStore, wasEverWritten } from '../storage/index.ts'
+import { type DataStore, defaultCacheBytes, type LogStore, openDataStore, wasEverWritten } from '../storage/index.ts'
 import { LateTransport, type Transport } from '../transport/index.ts'
 import type { ComposeOptions } from './node-options.ts'
 import type { NodeStorage } from './node-storage.ts'
@@ -27,7 +27,7 @@ export interface Resources extends Composition {
 
 export async function openResources(composition: Composition): Promise<Resources> {
   const { options, storage, closers, fail } = composition
-  const { id, clock, shared } = options
+  const { id, clock, shared, memoryBytes } = options
   // Connect to the broker in parallel with opening the log and the data.
   const probeOpening = shared?.openProbeTransport()
   // The broker can reject the connection long before `startStore` awaits it and reports the failure.
@@ -38,6 +38,7 @@ export async function openResources(composition: Composition): Promise<Resources
   const data = await openDataStore({
     engine: storage.engine,
     overlayBytes: options.overlayBytes,
+    cacheBytes: options.cacheBytes ?? (memoryBytes === undefined ? undefined : defaultCacheBytes(memoryBytes)),
     runKeysMin: options.runKeysMin,
     clock,
     logger: options.logger,

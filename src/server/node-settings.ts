@@ -24,6 +24,7 @@ export function nodeSettings(
     logBytes: storage.logBytes,
     segmentBytes: storage.segmentBytes,
     overlayBytes: storage.overlayBytes,
+    cacheBytes: storage.cacheBytes,
     diskLimits: storage.disk,
     watchHistoryBytes: watch.historyBytes,
     bootstrap: cluster.bootstrap,

@@ -216,10 +216,23 @@ export interface ScrubStats {
   readonly tables: number
 }
 
+/** The record cache in this process. */
+export interface CacheStats {
+  /** Lookups of user keys without an unflushed write: those answered from memory, and those that went to the engine. */
+  readonly hits: number
+  readonly misses: number
+  readonly bytes: number
+  readonly bytesMax: number
+}
+
 export interface DataStore {
   readonly bulk: BulkWork
-  /** Reads from memory only. Returns null if the key is known to be absent, and undefined if `getMany` is needed. */
-  peek(key: DataKey): Uint8Array | null | undefined
+  /**
+   * Reads from memory only. Returns null if the key is known to be absent, and undefined if `getMany` is needed. The
+   * result may be a new copy each time. Pass `uncounted` unless this is a request's own lookup of the key.
+   */
+  peek(key: DataKey, use?: 'uncounted'): Uint8Array | null | undefined
+  readonly cache: CacheStats
   /**
    * Returns the values at the time of the call, in the order of `keys`. Overlay misses share one engine read. With
    * `bounds`, they are read in slices, and the result may end early once they exceed `bytesMax`.

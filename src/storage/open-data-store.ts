@@ -69,6 +69,8 @@ export interface DataStoreOptions {
   readonly engine: DataEngine
   /** The unflushed bytes above which `overFull` applies backpressure. */
   readonly overlayBytes: number
+  /** The size of the record cache. Defaults to 16 MiB. */
+  readonly cacheBytes?: number | undefined
   /** The shortest sorted run that the overlay keeps whole. The simulator lowers it, because it has few keys. */
   readonly runKeysMin?: number | undefined
   readonly clock: Clock
@@ -83,6 +85,7 @@ export interface DataStoreOptions {
   readonly onFatal: (error: DataStoreError) => void
 }
 
+const CACHE_BYTES_DEFAULT = 16 * 1024 * 1024
 const STARTUP_CHECK_BYTES_DEFAULT = 64 * 1024 * 1024
 /** A dozen tables of 64 MiB. This also covers merging level 0 with the base level. */
 const ROCKS_OVERLAP_BYTES = 768 * 1024 * 1024
@@ -148,6 +151,7 @@ export async function openDataStore(options: DataStoreOptions): Promise<DataStor
     measureExpansion: location.measureExpansion,
     runner: location.runnerOn(recovered.kv),
     overlayBytesMax: overlayLimit(options),
+    cacheBytes: options.cacheBytes ?? CACHE_BYTES_DEFAULT,
     runKeysMin: options.runKeysMin,
     clock,
     pause,

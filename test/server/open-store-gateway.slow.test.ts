@@ -7,6 +7,8 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { after, test } from 'node:test'
 import { type FlotillaError, type OpenStoreOptions, openStore } from '../../src/index.ts'
+import { defaultMemoryBytes } from '../../src/server/runtime/memory-limit.ts'
+import { defaultCacheBytes } from '../../src/storage/index.ts'
 import { freePort } from '../../tools/dev/cluster/ports.ts'
 import { run } from '../tools/run.ts'
 
@@ -34,6 +36,25 @@ test('no port is opened without gateway.listen, and a mounted gateway needs an a
   assert.equal(listeners(), 0)
   await plain.close()
   assert.deepEqual([await statusOf({}), await statusOf({ allowAnonymous: true })], [403, 200])
+})
+
+test('cacheBytes sizes the record cache, whose hits and misses are exported', async () => {
+  const dir = path.join(root, 'cached')
+  for (const cacheBytes of [-1, 0.5, 2 ** 40])
+    await assert.rejects(openStore(dir, { cacheBytes }), { code: 'INVALID_ARGUMENT' })
+  const plain = await openStore(dir)
+  await plain.put('k', 'v')
+  await plain.close()
+  const metricsOf = async (cacheBytes?: number): Promise<number[]> => {
+    await using db = await openStore(dir, { ...LOOPBACK, ...(cacheBytes !== undefined && { cacheBytes }) })
+    for (let i = 0; i < 5; i++) await db.get('k')
+    const page = await (await fetch(`http://${db.address}/metrics`)).text()
+    const names = ['limit_bytes', 'hits_total', 'misses_total']
+    return names.map((name) => Number(new RegExp(`^storage_cache_${name}\\S* (\\d+)`, 'm').exec(page)?.[1]))
+  }
+  assert.deepEqual(await metricsOf(0), [0, 0, 5])
+  assert.deepEqual(await metricsOf(1 << 20), [1 << 20, 4, 1])
+  assert.deepEqual(await metricsOf(), [defaultCacheBytes(defaultMemoryBytes('embedded')), 4, 1])
 })
 
 test('the CLI backs up a running store, and restores it into another', async () => {

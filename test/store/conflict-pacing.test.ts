@@ -1,6 +1,7 @@
 /** The timing of conflict responses for a hot key or range. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { encodeRecord } from '../../src/machine/index.ts'
 import type { KeySpan } from '../../src/protocol/index.ts'
 import { ConflictPacing } from '../../src/store/contention/conflict-pacing.ts'
 import type { Call } from '../../src/store/replica/call.ts'
@@ -8,8 +9,8 @@ import { VirtualClock } from '../transport/clocks.ts'
 
 function race() {
   const clock = new VirtualClock()
-  let record = new Uint8Array(8)
-  const pacing = new ConflictPacing(clock, { peek: () => record })
+  let revision = 1
+  const pacing = new ConflictPacing(clock, { peek: () => encodeRecord(revision, new Uint8Array(0)) })
   const responded: number[] = []
   let losers = 0
   const lose = (count: number, key: string | KeySpan = 'a', timeoutMs = 10_000): void => {
@@ -20,7 +21,7 @@ function race() {
     }
   }
   const write = (): void => {
-    record = new Uint8Array(8)
+    revision++
     pacing.releaseWritten()
   }
   const acknowledged: string[] = []

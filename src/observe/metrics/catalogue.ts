@@ -84,6 +84,13 @@ export const METRICS = {
   storage_log_segments: gauge('storage', 'Segment files of the shared log'),
   storage_log_size_bytes: gauge('storage', 'Total size of the shared log segments', 'bytes'),
   storage_overlay_bytes: gauge('storage', 'Applied bytes not yet flushed to the storage engine', 'bytes'),
+  storage_cache_hits_total: counter('storage', 'Lookups of flushed keys that were answered from memory'),
+  storage_cache_misses_total: counter(
+    'storage',
+    'Lookups of keys that went to the storage engine, including absent keys',
+  ),
+  storage_cache_bytes: gauge('storage', 'Memory in use by the record cache', 'bytes'),
+  storage_cache_limit_bytes: gauge('storage', 'Memory limit of the record cache', 'bytes'),
   storage_flush_duration_seconds: histogram('storage', 'Latency of flushes to the storage engine'),
   storage_data_bytes: gauge('storage', 'Estimated size of all shards on this store', 'bytes'),
   storage_disk_capacity_bytes: gauge('storage', 'Capacity of the data disk', 'bytes'),

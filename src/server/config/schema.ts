@@ -206,6 +206,10 @@ const storage = z.strictObject({
       default: DEFAULTS.storage.overlayBytes,
     },
   ),
+  cacheBytes: setting(
+    optional(size(0, LIMITS.cacheBytesMax)),
+    'memory limit of the [record cache](../operations/deployment.md#the-record-cache), which fills on demand; 0 disables it. Defaults to a quarter of `store.memoryBytes`, up to 512MiB',
+  ),
   scrubBytesPerSecond: setting(
     size(0, 1024 * GiB),
     'maximum read rate of the background scrubber, which slows down under load. 0 checks only where corruption was already found. The first pass after startup runs at a quarter of this rate',

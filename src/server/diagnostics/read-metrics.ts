@@ -168,6 +168,7 @@ function readRaft({ store, log }: Node, totals: Totals) {
 
 function readStorage({ store, log, data }: Node, totals: Totals) {
   const stats = log.stats()
+  const { cache } = data
   const disk = store.disk.figures
   return {
     storage_syncs_total: stats.syncs,
@@ -176,6 +177,10 @@ function readStorage({ store, log, data }: Node, totals: Totals) {
     storage_log_segments: stats.segments,
     storage_log_size_bytes: stats.bytes,
     storage_overlay_bytes: data.overlayBytes,
+    storage_cache_hits_total: cache.hits,
+    storage_cache_misses_total: cache.misses,
+    storage_cache_bytes: cache.bytes,
+    storage_cache_limit_bytes: cache.bytesMax,
     storage_flush_duration_seconds: [{ labels: [], histogram: store.loop.stats.flushSeconds }],
     // Unknown values are NaN, because 0 would trigger alerts.
     storage_data_bytes: store.isSized ? totals.bytes : Number.NaN,

@@ -31,7 +31,7 @@ export function inProcessSettings(
   id: string,
   dir: string | undefined,
   bootstrap: NodeOptions['bootstrap'],
-  { engine, compression, splits, logger = silentLogger }: InProcessOptions,
+  { engine, compression, cacheBytes, splits, logger = silentLogger }: InProcessOptions,
   cluster?: { readonly beforeConnect: () => Promise<void> },
 ): NodeSettings {
   return {
@@ -45,6 +45,7 @@ export function inProcessSettings(
     initialCompression: bootstrap.stores.length === 1 ? NEW_CLUSTER_COMPRESSION : undefined,
     sharesMemory: true,
     ...DEFAULTS.storage,
+    cacheBytes,
     bootstrap,
     ...(splits === false ? { placement: WITHOUT_SPLITS } : {}),
     raft: RAFT_SETTINGS_DEFAULT,

@@ -1,5 +1,5 @@
 /** The options that `openStore` and `createCluster` share. */
-import type { Logger } from '../../base/index.ts'
+import { LIMITS, type Logger } from '../../base/index.ts'
 import type { AnyMachine } from '../../client/index.ts'
 import type { EventBus } from '../../observe/index.ts'
 import { FlotillaError } from '../../protocol/index.ts'
@@ -21,6 +21,11 @@ export interface InProcessOptions {
    * has been compressed before. Releases up to 0.5.0 refuse such a directory. `rocksdb` rejects `snappy`.
    */
   readonly compression?: 'snappy' | 'none'
+  /**
+   * The memory limit of each store's record cache, which fills on demand; 0 disables it. Defaults to 1/32 of the
+   * machine's or the container's memory, up to 512 MiB.
+   */
+  readonly cacheBytes?: number
   readonly logger?: Logger
   /** A bus from `createEvents`. The caller must close it after the store. */
   readonly events?: EventBus
@@ -35,6 +40,7 @@ export const STORE_OPTIONS = {
   splits: 'boolean',
   engine: ['classic-level', 'rocksdb', 'memory'],
   compression: ['snappy', 'none'],
+  cacheBytes: 'number',
   logger: 'object',
   events: 'object',
   tracing: 'object',
@@ -43,17 +49,18 @@ export const STORE_OPTIONS = {
 
 export const SHARDS_MAX = 65_536
 
-/** Throws INVALID_ARGUMENT unless the value is an integer from 1 to `max`. */
-export function within(name: string, value: number, max: number): number {
-  if (Number.isSafeInteger(value) && value >= 1 && value <= max) return value
-  const message = `${name} must be a whole number from 1 to ${max}, not ${value}`
+/** Throws INVALID_ARGUMENT unless the value is an integer from `min` to `max`. */
+export function within(name: string, value: number, max: number, min = 1): number {
+  if (Number.isSafeInteger(value) && value >= min && value <= max) return value
+  const message = `${name} must be a whole number from ${min} to ${max}, not ${value}`
   throw new FlotillaError({ code: 'INVALID_ARGUMENT', message, outcome: 'none', retryable: false })
 }
 
 /** See `copyOptions`. It also reads inherited options. The logger, the bus and the machines keep their identity. */
 export function copyStoreOptions(options: InProcessOptions): InProcessOptions {
-  const { splits, engine, compression, logger, events, machines, tracing } = options
+  const { splits, engine, compression, cacheBytes, logger, events, machines, tracing } = options
+  if (cacheBytes !== undefined) within('cacheBytes', cacheBytes, LIMITS.cacheBytesMax, 0)
   const copied = { machines: Array.isArray(machines) ? [...machines] : machines, tracing: copyOptions(tracing) }
-  const entries = Object.entries({ splits, engine, compression, logger, events, ...copied })
+  const entries = Object.entries({ splits, engine, compression, cacheBytes, logger, events, ...copied })
   return Object.fromEntries(entries.filter(([, value]) => value !== undefined))
 }

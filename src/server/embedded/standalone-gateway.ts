@@ -47,12 +47,12 @@ export async function openWithGateway(settings: StandaloneSettings): Promise<Sto
 
 /** The configuration of the gateway and the diagnostics, which `flotilla config get` shows. */
 function toStoreSettings(settings: StandaloneSettings): StoreSettings {
-  const { dir, engine, compression, gateway, tracing } = settings
+  const { dir, engine, compression, cacheBytes, gateway, tracing } = settings
   return {
     cluster: { id: CLUSTER_ID, bootstrap: standaloneBootstrap(settings) },
     store: { id: STORE_ID, dir },
     transport: { embedded: false },
-    storage: { engine, compression },
+    storage: { engine, compression, cacheBytes },
     observability: { tracing: { otlp: tracing?.otlp, ratio: tracing?.ratio } },
     ...(gateway === undefined ? {} : { gateway }),
   }

@@ -37,6 +37,7 @@ export interface StoreSettings {
     logBytes: Size
     segmentBytes: Size
     overlayBytes: Size
+    cacheBytes: Size
     scrubBytesPerSecond: Size
     disk: Section<{ reserve: Size; warnAt: readonly string[] }>
   }>

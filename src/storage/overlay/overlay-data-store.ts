@@ -2,10 +2,11 @@
  * The data store: an in-memory overlay of unflushed writes over an ordered engine. It merges reads, flushes on request,
  * and sequences snapshot installation and range deletion so that they survive crashes.
  */
-import { assert, type Clock, EMPTY_BYTES, FLOW, isMetadataRow } from '../../base/index.ts'
-import { belongsTo, EXPIRY_INDEX, expiryOf, expiryRowKey, metadataRowsOf, USER_KEYS_END } from '../data-keys.ts'
+import { assert, type Clock, EMPTY_BYTES, FLOW } from '../../base/index.ts'
+import { belongsTo, expiryOf, expiryRowKey, metadataRowsOf } from '../data-keys.ts'
 import {
   type BulkWork,
+  type CacheStats,
   type DamagedGroup,
   type DataKey,
   type DataStore,
@@ -34,7 +35,7 @@ import type { LevelKvStore } from '../engines/level/index.ts'
 import type { ChecksummedKvStore } from '../integrity/checksummed-kv-store.ts'
 import { Losses } from '../integrity/losses.ts'
 import type { Scrubber } from '../integrity/scrubber.ts'
-import { engineKey, engineRange, METADATA_RANGE, replicatedRangesOf } from '../layout.ts'
+import { dataKeyOf, engineRange, METADATA_RANGE, replicatedRangesOf } from '../layout.ts'
 import type { GroupId } from '../log-store.ts'
 import { KeyCounts } from '../sampling/key-counts.ts'
 import { RangeSizer } from '../sampling/range-sizer.ts'
@@ -49,10 +50,8 @@ import { fillBatch } from './fill-batch.ts'
 import { MetadataFilter } from './metadata-filter.ts'
 import { Overlay } from './overlay.ts'
 import { estimateOverlay } from './overlay-estimate.ts'
-import { captureOverlay, engineEntriesMax, scanMerged } from './overlay-scan.ts'
 import { PinnedView } from './pinned-view.ts'
-import { ReadCache } from './read-cache.ts'
-import { getInSlices } from './sliced-read.ts'
+import { ReadPath } from './read-path.ts'
 import { encodeStates, StoredGroups, type StoredGroupsParts } from './stored-groups.ts'
 
 /**
@@ -74,6 +73,7 @@ export interface OverlayDataStoreParts extends StoredGroupsParts {
   /** The first unused staging file number. */
   readonly nextStagingNumber: number
   readonly overlayBytesMax: number
+  readonly cacheBytes: number
   readonly runKeysMin: number | undefined
   readonly measureOverlap: (() => Promise<Overlap>) | undefined
   readonly measureMerge: SpaceReclaimerOptions['measureMerge']
@@ -89,7 +89,7 @@ export class OverlayDataStore implements DataStore {
   readonly #parts: OverlayDataStoreParts
   readonly #kv: ChecksummedKvStore
   readonly #overlay: Overlay
-  readonly #readCache = new ReadCache()
+  readonly #reads: ReadPath
   readonly #metadataFilter: MetadataFilter
   readonly #expiryIndex: ExpiryIndex
   readonly #sizer: RangeSizer
@@ -115,7 +115,9 @@ export class OverlayDataStore implements DataStore {
   constructor(parts: OverlayDataStoreParts) {
     this.#parts = parts
     this.#kv = parts.kv
-    this.#overlay = new Overlay((row) => this.#lacks(row), parts.runKeysMin)
+    const engineLacks = (row: DataKey): boolean => this.#lacks(row)
+    this.#overlay = new Overlay(engineLacks, parts.runKeysMin)
+    this.#reads = new ReadPath({ ...parts, overlay: this.#overlay, engineLacks })
     this.#metadataFilter = new MetadataFilter(parts.kv, METADATA_RANGE)
     this.#expiryIndex = new ExpiryIndex(parts.kv, parts.ledger, (error) => this.#fail(error, 'update the expiry index'))
     const flushed = (): Promise<void> | undefined => this.#flushing
@@ -144,16 +146,13 @@ export class OverlayDataStore implements DataStore {
       rewriteKey: async (key) => {
         if (this.#failure !== undefined) throw this.#failure
         await parts.level?.rewrite(key, (error) => this.#fail(error, 'repair a split key'))
-        this.#readCache.clear()
+        this.#reads.repaired(dataKeyOf(key))
       },
     })
   }
 
-  peek(key: DataKey): Uint8Array | null | undefined {
-    const pending = this.#overlay.pending(key)
-    if (pending !== undefined) return pending
-    if (isMetadataRow(key) && this.#lacks(key)) return null
-    return this.#readCache.get(key) ?? this.#overlay.flushed(key)
+  peek(key: DataKey, use?: 'uncounted'): Uint8Array | null | undefined {
+    return this.#reads.peek(key, use === undefined)
   }
 
   /** Whether the Bloom filter proves that the engine lacks this metadata row. */
@@ -164,57 +163,15 @@ export class OverlayDataStore implements DataStore {
   }
 
   getMany(keys: readonly DataKey[], bounds?: ReadBounds): Promise<(Uint8Array | undefined)[]> {
-    const values: (Uint8Array | undefined)[] = new Array(keys.length)
-    const missing: DataKey[] = []
-    const positions: number[] = []
-    for (let i = 0; i < keys.length; i++) {
-      const key = keys[i] as DataKey
-      const value = this.peek(key)
-      if (value === undefined) {
-        missing.push(key)
-        positions.push(i)
-      } else {
-        values[i] = value ?? undefined
-      }
-    }
-    if (missing.length === 0) return Promise.resolve(values)
-    return this.#readMissing(values, missing, positions, bounds)
-  }
-
-  async #readMissing(
-    values: (Uint8Array | undefined)[],
-    missing: readonly DataKey[],
-    positions: readonly number[],
-    bounds: ReadBounds | undefined,
-  ): Promise<(Uint8Array | undefined)[]> {
-    const { version } = this.#readCache
-    // A range that is being installed or destroyed changes without a flush.
-    const isSteady = this.#busy.size === 0
-    const keys = missing.map(engineKey)
-    const read = await (bounds === undefined
-      ? this.#kv.getMany(keys)
-      : getInSlices(this.#kv.briefSnapshot(), keys, bounds))
-    // The keys that were not read must not appear to be absent.
-    if (read.length < keys.length) values.length = positions[read.length] as number
-    for (let i = 0; i < read.length; i++) {
-      const key = missing[i] as DataKey
-      const value = read[i]
-      values[positions[i] as number] = value
-      if (isSteady && value !== undefined && key < USER_KEYS_END) this.#readCache.offer(version, key, value)
-    }
-    return values
+    return this.#reads.getMany(keys, bounds)
   }
 
   scan(options: ScanOptions): Promise<ScanPage> {
-    // Values are read even for a keys-only scan, because their checksums cover the keys. Expiry index entries are
-    // exempt: readers verify them against the record.
-    const keysOnly = options.keysOnly && options.start >= EXPIRY_INDEX.start
-    // Capture the overlay and open the iterator synchronously, for a consistent view.
-    const slice = captureOverlay(this.#overlay.generations(options), options)
-    const limit = engineEntriesMax(slice, options)
-    return scanMerged(slice, options, ({ reverse, pageBytes }) =>
-      this.#kv.iterate(engineRange(options), { reverse, pageBytes, keysOnly, limit }),
-    )
+    return this.#reads.scan(options)
+  }
+
+  get cache(): CacheStats {
+    return this.#reads.stats
   }
 
   pin(range: KeyRange, spans: readonly KeyRange[] = [range], holder?: ViewHolder): PinnedData {
@@ -421,9 +378,8 @@ export class OverlayDataStore implements DataStore {
       throw this.#fail(error, 'flush')
     }
     this.#groups.markDurable(states)
-    const isRead = this.#overlay.thaw()
-    for (const keys of frozen.sortedRuns.keys()) this.#readCache.invalidate(keys)
-    for (const part of frozen.parts()) this.#readCache.update(part, isRead)
+    this.#overlay.thaw()
+    this.#reads.flushed(frozen)
     this.#flushing = undefined
   }
 
@@ -570,8 +526,8 @@ export class OverlayDataStore implements DataStore {
     this.#rejectBusy(group)
     if (this.#failure !== undefined) return Promise.reject(this.#failure)
     this.#busy.add(group)
-    this.#readCache.clear()
     const work = this.#reclaimer.whileChanging(range, run).finally(() => {
+      this.#reads.replaced(range)
       this.#busy.delete(group)
       this.#work.delete(work)
     })

@@ -20,7 +20,7 @@ interface Slice {
   readonly run: SortedRun
   readonly from: number
   readonly keys: readonly DataKey[]
-  /** The records that lookups have built, by position in `keys`. Readers share them, and compare them by identity. */
+  /** The records that lookups have built, by position in `keys`. Readers share them. */
   built: Map<number, Uint8Array> | undefined
   /** The group that wrote it, until a state record covers it. */
   uncoveredGroup: GroupId | undefined

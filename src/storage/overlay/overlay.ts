@@ -1,6 +1,6 @@
 /**
  * The overlay of applied but unflushed writes. The active generation takes writes, and the frozen one is being flushed.
- * Recently flushed generations are kept as a read cache.
+ * Recently flushed generations are kept for reads, because the record cache admits no key that was only written.
  *
  * Invariant: for each group, a frozen generation holds exactly the writes covered by its state record. Freezing uses an
  * undo log to move uncovered writes to the new active generation.
@@ -213,8 +213,8 @@ export class Overlay {
     return frozen
   }
 
-  /** Marks the frozen generation as durable. Returns whether it is worth caching. */
-  thaw(): boolean {
+  /** Marks the frozen generation as durable, and keeps it if it is worth caching. */
+  thaw(): void {
     const frozen = this.#frozen
     this.#frozen = undefined
     this.#copies = undefined
@@ -222,7 +222,7 @@ export class Overlay {
     const shouldRetain = this.#lookups * READ_OF_WRITTEN >= written
     this.#lookups = 0
     if (!shouldRetain) this.#flushed = []
-    if (frozen === undefined || this.#isFrozenStale || !shouldRetain) return false
+    if (frozen === undefined || this.#isFrozenStale || !shouldRetain) return
     const kept: OverlayGeneration[] = []
     let bytes = 0
     for (const generation of [frozen, ...this.#flushed]) {
@@ -232,7 +232,6 @@ export class Overlay {
       kept.push(generation)
     }
     this.#flushed = kept
-    return true
   }
 
   /**

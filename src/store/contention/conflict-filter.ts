@@ -68,7 +68,7 @@ export class ConflictFilter {
   }
 
   #invalidatedRead({ checks }: Comparison): InvalidatedRead | undefined {
-    const index = checks.findIndex((check) => isInvalidated(check, this.#data.peek(check.key)))
+    const index = checks.findIndex((check) => isInvalidated(check, this.#data.peek(check.key, 'uncounted')))
     const check = checks[index]
     if (check === undefined) return undefined
     this.#uncontended = 0

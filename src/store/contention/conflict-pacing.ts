@@ -14,6 +14,7 @@
  */
 import type { Key } from '../../../shard-map/index.ts'
 import type { Clock, Timer } from '../../base/index.ts'
+import { recordRevision } from '../../machine/index.ts'
 import type { KeySpan, Reply } from '../../protocol/index.ts'
 import type { DataStore } from '../../storage/index.ts'
 import type { Call } from '../replica/call.ts'
@@ -50,8 +51,8 @@ interface Queue {
   winners: Held[]
   /** Of the recent losers, the one with the earliest deadline. The queue exists until this entry expires. */
   urgent: Pick<Held, 'deadlineMs' | 'untilMs'>
-  /** The key's record at the last check. Writes are detected by object identity. */
-  record: Uint8Array | null | undefined
+  /** The key's revision at the last check. */
+  revision: number | undefined
   /** Sweeps since the last write. */
   quietSweeps: number
 }
@@ -86,8 +87,8 @@ export class ConflictPacing {
         return
       }
     } else if (this.#queues.size < KEYS_MAX) {
-      const record = typeof read === 'string' ? this.#data.peek(read) : undefined
-      this.#queues.set(read, { losers: [], winners: [], urgent, record, quietSweeps: 0 })
+      const revision = typeof read === 'string' ? this.#revisionOf(read) : undefined
+      this.#queues.set(read, { losers: [], winners: [], urgent, revision, quietSweeps: 0 })
       this.#timer ??= this.#clock.after(SWEEP_MS, this.#sweep)
     }
     call.respond(reply)
@@ -110,11 +111,17 @@ export class ConflictPacing {
     if (this.isEmpty) return
     for (const [key, queue] of this.#queues) {
       if (typeof key !== 'string') continue
-      const record = this.#data.peek(key)
-      if (record === queue.record) continue
-      queue.record = record
+      const revision = this.#revisionOf(key)
+      if (revision === queue.revision) continue
+      queue.revision = revision
       releaseNext(queue)
     }
+  }
+
+  /** Returns 0 for an absent key, and undefined if it is not in memory. */
+  #revisionOf(key: Key): number | undefined {
+    const record = this.#data.peek(key, 'uncounted')
+    return record === null ? 0 : record && recordRevision(record)
   }
 
   /** Releases all responses. */

@@ -139,7 +139,7 @@ export class HotKeyQueue {
 
   /** Whether the key was overwritten or deleted after `revision`. */
   #isWritten(key: Key, revision: number): boolean {
-    const record = this.#data.peek(key)
+    const record = this.#data.peek(key, 'uncounted')
     return record === null || isInvalidated({ key, revision }, record)
   }
 

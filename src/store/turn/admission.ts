@@ -120,7 +120,7 @@ export class Admission implements AdmissionObserver {
       return false
     }
     for (const key of keys.length <= 1 ? keys : new Set(keys)) {
-      const record = this.#options.data.peek(key)
+      const record = this.#options.data.peek(key, 'uncounted')
       if (record === undefined) write.unmeasured.push(key)
       else write.storedBytes += record?.length ?? 0
     }

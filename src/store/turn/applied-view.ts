@@ -44,7 +44,7 @@ export class AppliedView implements MachineData {
   }
 
   get(key: DataKey): Uint8Array | undefined {
-    const known = this.#data.peek(key)
+    const known = this.#data.peek(key, 'uncounted')
     if (known !== undefined) return known ?? undefined
     assert(this.fetched.has(key), 'the state machine read a key that it did not declare')
     return this.fetched.get(key)
@@ -63,7 +63,7 @@ export class AppliedView implements MachineData {
 
   /** The size of the key's current value, or 0 if it is neither in memory nor prefetched. */
   #valueBytes(key: DataKey): number {
-    return this.truncated?.get(key) ?? (this.fetched.get(key) ?? this.#data.peek(key))?.length ?? 0
+    return this.truncated?.get(key) ?? (this.fetched.get(key) ?? this.#data.peek(key, 'uncounted'))?.length ?? 0
   }
 
   writeRun(run: SortedRun, firstRevision: number): void {
@@ -153,7 +153,7 @@ export class AppliedView implements MachineData {
 
   /** Returns the key's current value, or undefined if it is neither in memory nor prefetched. */
   #before(key: DataKey): { readonly value: Uint8Array | undefined } | undefined {
-    const known = this.#data.peek(key)
+    const known = this.#data.peek(key, 'uncounted')
     if (known === undefined && (!this.fetched.has(key) || this.truncated?.has(key) === true)) return undefined
     const record = known === undefined ? this.fetched.get(key) : known
     if (record === undefined || record === null) return { value: undefined }

@@ -18,6 +18,8 @@ export const CLUSTER_ID = 'sim'
 
 /** Every third process has so little memory that its reads queue, and gets read one key at a time. */
 const SCARCE_MEMORY_BYTES = 8 * 1024 * 1024
+/** The record cache then holds a few records. */
+const SCARCE_CACHE_BYTES = 1200
 
 export interface StoreSettings {
   readonly bootstrap: { readonly stores: readonly string[]; readonly replicas: number; readonly shards: number }
@@ -124,6 +126,7 @@ export class SimulatedStore {
         machines: machinesOf(process.number),
         overlayBytes,
         runKeysMin: 1,
+        ...(process.number % 2 === 0 && { cacheBytes: SCARCE_CACHE_BYTES }),
         placement: {
           ...PLACEMENT_DEFAULTS,
           ...this.#settings.placement,

@@ -31,6 +31,7 @@ test('the defaults match the documentation', () => {
       logBytes: undefined,
       segmentBytes: undefined,
       overlayBytes: 32 * MiB,
+      cacheBytes: undefined,
       scrubBytesPerSecond: 4 * MiB,
       disk: { reserve: undefined, warnAt: [0.8, 0.9, 0.95] },
     },

@@ -17,6 +17,7 @@ import {
   type SortedRun,
 } from '../../../src/storage/index.ts'
 import type { KvStore } from '../../../src/storage/kv-store.ts'
+import type { DataStoreOptions } from '../../../src/storage/open-data-store.ts'
 import { testClock } from './clock.ts'
 
 /** A directory outside the repository in which only the legacy `rocksdb` package is installed. */
@@ -78,7 +79,11 @@ export async function openKv(engine: DataEngine): Promise<KvStore> {
   }
 }
 
-export async function openStore(engine: DataEngine, overlayBytes = 32 << 20): Promise<DataStore> {
+export async function openStore(
+  engine: DataEngine,
+  overlayBytes = 32 << 20,
+  options: Partial<DataStoreOptions> = {},
+): Promise<DataStore> {
   return await openDataStore({
     engine,
     overlayBytes,
@@ -86,6 +91,7 @@ export async function openStore(engine: DataEngine, overlayBytes = 32 << 20): Pr
     onFatal: (error) => {
       throw error
     },
+    ...options,
   })
 }
 

@@ -100,8 +100,8 @@ const ROWS: readonly Omit<Mutant, 'area'>[] = [
   },
   {
     id: 'keep cached records that a run replaced',
-    file: DATA_STORE,
-    before: 'this.#readCache.invalidate(keys)',
+    file: 'src/storage/overlay/read-path.ts',
+    before: 'this.#records.invalidate(keys)',
     after: 'void keys',
     breaks: 'a read returns the latest write',
   },

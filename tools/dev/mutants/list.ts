@@ -4,6 +4,7 @@ import { ADMISSION_MUTANTS } from './admission-mutants.ts'
 import { AUDIT_MUTANTS } from './audit-mutants.ts'
 import { BENCH_MUTANTS } from './bench-mutants.ts'
 import { BULK_MUTANTS } from './bulk-mutants.ts'
+import { CACHE_MUTANTS } from './cache-mutants.ts'
 import { CLIENT_MUTANTS } from './client-mutants.ts'
 import { COMPRESSION_MUTANTS } from './compression-mutants.ts'
 import { CONSISTENCY_MUTANTS } from './consistency-mutants.ts'
@@ -45,6 +46,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...CORE_MUTANTS,
   ...LIVENESS_MUTANTS,
   ...STORAGE_MUTANTS,
+  ...CACHE_MUTANTS,
   ...KEY_VERSION_MUTANTS,
   ...COMPRESSION_MUTANTS,
   ...DIRECTORY_MUTANTS,

@@ -23,6 +23,7 @@ export type Area =
   | 'compression'
   | 'reopening'
   | 'data store'
+  | 'caches'
   | 'space'
   | 'room to start'
   | 'directory'
@@ -74,6 +75,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   compression: ['test/server/directory/compression.slow.test.ts'],
   reopening: ['test/storage/data-store/level-reopen.slow.test.ts'],
   'data store': ['test/storage/data-store', 'test/storage/open-file.test.ts', 'test/fuzz'],
+  caches: ['test/storage/cache'],
   space: [
     'test/storage/space-policy.test.ts',
     'test/storage/data-store/reclaim.test.ts',

@@ -39,6 +39,8 @@ function graph(title: string, description: string, unit: string, ...queries: rea
 
 const CHOSEN = 'instance=~"$instance"'
 const HTTP = 'flotilla_http_request_duration_seconds'
+const CACHE_HITS = sumBy(['instance'], ratePerSecond('storage_cache_hits_total', CHOSEN))
+const CACHE_MISSES = sumBy(['instance'], ratePerSecond('storage_cache_misses_total', CHOSEN))
 const requestRate = (matcher: string): string => `rate(${HTTP}_count${matcher}[$__rate_interval])`
 
 /** Excludes storeless gateways, which report readiness but no replicas. */
@@ -177,6 +179,19 @@ const NODES: Dashboard = {
         'storage_scrub_tables',
         'storage_scrub_tables_unseen',
         'storage_replica_hashes_total',
+      ],
+    },
+    {
+      title: 'Record cache',
+      panels: [
+        graph('Hit rate', 'Share of lookups that did not need the storage engine', 'percentunit', {
+          expr: `${CACHE_HITS} / (${CACHE_HITS} + ${CACHE_MISSES})`,
+          legend: '{{instance}}',
+        }),
+        'storage_cache_hits_total',
+        'storage_cache_misses_total',
+        'storage_cache_bytes',
+        'storage_cache_limit_bytes',
       ],
     },
     {

@@ -1,0 +1,198 @@
+/**
+ * The record cache (`storage.cacheBytes`). It keeps the records that gets have read from the engine, outside the heap, and
+ * is consulted for keys without an unflushed write. Scans, views and Raft snapshots bypass it.
+ *
+ * Life cycle of a record:
+ * 1. A get misses and offers it. A full cache admits it only if the key has also missed recently (the doorkeeper of
+ *    TinyLFU), so reading many keys once displaces nothing.
+ * 2. A flush replaces or removes it.
+ * 3. It reaches the head of the log. Each hit, up to three, lets it be queued once more (CLOCK). Otherwise it is evicted.
+ *
+ * Invariant: a record that `get` returns matches the engine, unless the overlay hides it. Three rules maintain this:
+ * - Each flush is applied in the turn in which its writes leave the overlay.
+ * - Every change of the engine advances `version`, and the result of a read that began before it is not admitted.
+ * - Replacing a range starts an *epoch*. A hit on an entry of an earlier epoch checks its key against the ranges that were
+ *   replaced since. Searching millions of entries at once would block the event loop.
+ *
+ * The applier relies on `get` never evicting another key. Evictions never depend on the hashes of the index, which are
+ * random, so simulations are deterministic.
+ */
+import { fnv1a, hashOfKey, type KeyMap } from '../../base/index.ts'
+import { inRange } from '../data-keys.ts'
+import type { DataKey, KeyRange } from '../data-store.ts'
+import { ABSENT, RecordIndex } from './record-index.ts'
+import { RecordLog } from './record-log.ts'
+
+const CACHE_DEFAULT = { memoryShare: 1 / 4, bytesMax: 512 * 1024 * 1024 }
+/** Prevents a few large values from displacing thousands of small ones. */
+const RECORD_BYTES_MAX = 64 * 1024
+/** An entry's share of the index and the doorkeeper, when both have just grown. */
+const INDEX_BYTES = 26
+/** Bounds the part of the log that one insertion passes. It fails if that frees too little. */
+const PASSED = { bytes: 1024, perInsertedByte: 4 }
+/** An entry that is not read during this many epochs is discarded. */
+const EPOCHS_MAX = 1024
+const DOORKEEPER_SLOTS_MIN = 64
+/** Multiplying by it scatters integers over 32 bits. */
+const GOLDEN_RATIO = 0x9e3779b1
+
+/** The default of `storage.cacheBytes`, given `store.memoryBytes`. */
+export function defaultCacheBytes(memoryBytes: number): number {
+  return Math.min(CACHE_DEFAULT.bytesMax, Math.floor(CACHE_DEFAULT.memoryShare * memoryBytes))
+}
+
+export class RecordCache {
+  readonly #log: RecordLog
+  readonly #index: RecordIndex
+  readonly #bytesMax: number
+  /** Fingerprints of the keys that a full cache has refused. It has about as many slots as the cache has entries. */
+  #doorkeeper = new Uint16Array(0)
+  #collisions = 0
+  /** The ranges that began the latest epochs, oldest first. */
+  readonly #replaced: KeyRange[] = []
+  #epoch = 0
+  #version = 0
+
+  constructor(cacheBytes: number) {
+    const log = new RecordLog(cacheBytes)
+    this.#log = log
+    this.#index = new RecordIndex((address, key) => log.hasKey(address, key))
+    this.#bytesMax = cacheBytes - log.slackBytes
+  }
+
+  get bytes(): number {
+    return this.#log.bytes + INDEX_BYTES * this.#index.size
+  }
+
+  /** A reader captures it before it reads the engine. */
+  get version(): number {
+    return this.#version
+  }
+
+  /** The result never changes afterwards. With `isUse`, the hit protects the record from eviction. */
+  get(key: DataKey, isUse: boolean): Uint8Array | undefined {
+    const address = this.#find(key)
+    if (address === ABSENT) return undefined
+    if (isUse) this.#log.setUses(address, this.#log.usesOf(address) + 1)
+    return this.#log.recordAt(address)
+  }
+
+  /** `key` must be a user key. */
+  offer(version: number, key: DataKey, record: Uint8Array): void {
+    if (version !== this.#version) return
+    const bytes = this.#weigh(key, record)
+    if (bytes > this.#bytesMax || this.#find(key) !== ABSENT) return
+    if (this.#fits(bytes) || this.#hasMissedBefore(key)) this.#insert(key, record, bytes)
+  }
+
+  /** Applies flushed writes to the keys that are cached. Null is a deletion. */
+  update({ keys, values }: KeyMap<Uint8Array | null>): void {
+    this.#version++
+    for (let i = 0; i < keys.length && this.#index.size > 0; i++) {
+      const key = keys[i] as DataKey
+      const address = this.#find(key)
+      if (address === ABSENT) continue
+      const record = values[i] as Uint8Array | null
+      if (record !== null && this.#log.overwrite(address, key, record)) continue
+      this.#remove(address)
+      if (record !== null) this.#insert(key, record, this.#weigh(key, record))
+    }
+  }
+
+  /** Removes keys that have changed in the engine. */
+  invalidate(keys: readonly DataKey[]): void {
+    this.#version++
+    for (let i = 0; i < keys.length && this.#index.size > 0; i++) {
+      const address = this.#find(keys[i] as DataKey)
+      if (address !== ABSENT) this.#remove(address)
+    }
+  }
+
+  /** Must be called when the engine's range has reached its new contents. */
+  invalidateRange({ start, end }: KeyRange): void {
+    this.#version++
+    this.#epoch++
+    if (this.#replaced.push({ start, end }) > EPOCHS_MAX) this.#replaced.shift()
+  }
+
+  /** Returns the address of the key's entry if that is valid, and otherwise ABSENT. */
+  #find(key: DataKey): number {
+    if (this.#index.size === 0) return ABSENT
+    const address = this.#index.find(hashOfKey(key), key)
+    if (address === ABSENT) return ABSENT
+    const epochs = this.#epoch - this.#log.epochOf(address)
+    if (epochs === 0) return address
+    if (this.#wasReplaced(key, epochs)) {
+      this.#remove(address)
+      return ABSENT
+    }
+    this.#log.setEpoch(address, this.#epoch)
+    return address
+  }
+
+  #wasReplaced(key: DataKey, epochs: number): boolean {
+    const replaced = this.#replaced
+    if (epochs > replaced.length) return true
+    for (let i = replaced.length - epochs; i < replaced.length; i++)
+      if (inRange(key, replaced[i] as KeyRange)) return true
+    return false
+  }
+
+  #weigh(key: DataKey, record: Uint8Array): number {
+    return record.length > RECORD_BYTES_MAX ? Number.POSITIVE_INFINITY : INDEX_BYTES + this.#log.weigh(key, record)
+  }
+
+  #fits(bytes: number): boolean {
+    return this.bytes + bytes <= this.#bytesMax
+  }
+
+  /** Also records this miss. */
+  #hasMissedBefore(key: DataKey): boolean {
+    const slots = Math.max(DOORKEEPER_SLOTS_MIN, this.#index.size)
+    if (slots > 2 * this.#doorkeeper.length || 2 * slots < this.#doorkeeper.length)
+      this.#doorkeeper = new Uint16Array(slots)
+    const hash = fnv1a(key)
+    const slot = hash % this.#doorkeeper.length
+    const fingerprint = (Math.imul(hash, GOLDEN_RATIO) >>> 16) | 1
+    const stored = this.#doorkeeper[slot]
+    if (stored === fingerprint) this.#doorkeeper[slot] = 0
+    // Half of the collisions keep the earlier key. Two keys that take turns would otherwise shut each other out.
+    else if (stored === 0 || Math.imul(++this.#collisions, GOLDEN_RATIO) < 0) this.#doorkeeper[slot] = fingerprint
+    return stored === fingerprint
+  }
+
+  #insert(key: DataKey, record: Uint8Array, bytes: number): void {
+    if (bytes > this.#bytesMax || !this.#makeRoom(bytes)) return
+    const hash = hashOfKey(key)
+    this.#index.add(hash, this.#log.append(hash, this.#epoch, key, record))
+  }
+
+  /** Also compacts a fragmented log, which would otherwise grow to the limit under rewrites of a few records. */
+  #makeRoom(bytes: number): boolean {
+    const log = this.#log
+    let budget = PASSED.bytes + PASSED.perInsertedByte * bytes
+    while (budget > 0 && (log.isFragmented || !this.#fits(bytes))) {
+      const { head } = log
+      budget -= log.sizeOf(head)
+      if (log.isDead(head)) log.dropHead()
+      else if (this.#fits(bytes)) this.#requeue(head)
+      else if (log.usesOf(head) > 0) {
+        log.setUses(head, log.usesOf(head) - 1)
+        this.#requeue(head)
+      } else {
+        this.#remove(head)
+        log.dropHead()
+      }
+    }
+    return this.#fits(bytes)
+  }
+
+  #requeue(head: number): void {
+    this.#index.move(this.#log.hashOf(head), head, this.#log.requeueHead())
+  }
+
+  #remove(address: number): void {
+    this.#index.remove(this.#log.hashOf(address), address)
+    this.#log.kill(address)
+  }
+}

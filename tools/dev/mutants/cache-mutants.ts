@@ -1,0 +1,101 @@
+/** Mutants of the data store's caches. */
+import type { Mutant } from './mutant.ts'
+
+const DATA_STORE = 'src/storage/overlay/overlay-data-store.ts'
+const READ_PATH = 'src/storage/overlay/read-path.ts'
+const CACHE = 'src/storage/cache/record-cache.ts'
+const LOG = 'src/storage/cache/record-log.ts'
+
+const LAST_WRITE = 'a read sees the last write'
+const WHOLE_RANGE = 'a snapshot replaces all of its range'
+
+const ROWS: readonly Omit<Mutant, 'area'>[] = [
+  {
+    id: 'keep a cached record that was overwritten',
+    file: READ_PATH,
+    before: 'this.#records.update(part)',
+    after: 'void part',
+    breaks: LAST_WRITE,
+  },
+  {
+    id: 'keep a cached record of a range that goes',
+    file: READ_PATH,
+    before: 'this.#records.invalidateRange(range)',
+    after: '',
+    breaks: WHOLE_RANGE,
+  },
+  {
+    id: 'invalidate a cached range before it changes',
+    file: DATA_STORE,
+    before:
+      '    const work = this.#reclaimer.whileChanging(range, run).finally(() => {\n      this.#reads.replaced(range)\n',
+    after:
+      '    this.#reads.replaced(range)\n    const work = this.#reclaimer.whileChanging(range, run).finally(() => {\n',
+    breaks: WHOLE_RANGE,
+  },
+  {
+    id: 'take a cached record from a read that a flush overtook',
+    file: CACHE,
+    before: 'KeyMap<Uint8Array | null>): void {\n    this.#version++',
+    after: 'KeyMap<Uint8Array | null>): void {',
+    breaks: LAST_WRITE,
+  },
+  {
+    id: 'take a cached record from a read that a repair overtook',
+    file: CACHE,
+    before: 'DataKey[]): void {\n    this.#version++',
+    after: 'DataKey[]): void {',
+    breaks: LAST_WRITE,
+  },
+  {
+    id: 'take a cached record from a read that an installation overtook',
+    file: CACHE,
+    before: '    this.#version++\n    this.#epoch++',
+    after: '    this.#epoch++',
+    breaks: WHOLE_RANGE,
+  },
+  {
+    id: 'check a cached record only against the last replaced range',
+    file: CACHE,
+    before: 'let i = replaced.length - epochs',
+    after: 'let i = replaced.length - 1',
+    breaks: WHOLE_RANGE,
+  },
+  {
+    id: 'trust a cached record that is older than the recorded ranges',
+    file: CACHE,
+    before: 'if (epochs > replaced.length) return true',
+    after: 'if (epochs > replaced.length) return false',
+    breaks: WHOLE_RANGE,
+  },
+  {
+    id: 'keep the cached record of a repaired key',
+    file: READ_PATH,
+    before: 'this.#records.invalidate([key])',
+    after: 'void key',
+    breaks: LAST_WRITE,
+  },
+  {
+    id: 'find a cached record by its hash alone',
+    file: CACHE,
+    before: '=> log.hasKey(address, key)',
+    after: '=> true',
+    breaks: 'a read returns the record of its own key',
+  },
+  {
+    id: 'hand a reader a view of a cache segment',
+    file: LOG,
+    before: '    const record = Buffer.allocUnsafe(state >>> 8)\n',
+    after: '    const record = this.#segmentOf(address).bytes.subarray(start, start + (state >>> 8))\n',
+    breaks: 'a reader never holds bytes that the cache can reuse',
+  },
+  {
+    id: 'admit every miss to a full cache',
+    file: CACHE,
+    before: 'this.#fits(bytes) || this.#hasMissedBefore(key)',
+    after: 'true',
+    breaks: 'reading many keys once does not displace the working set',
+  },
+]
+
+export const CACHE_MUTANTS: readonly Mutant[] = ROWS.map((row) => ({ ...row, area: 'caches' }))
