@@ -99,6 +99,11 @@ export class Channel {
     return store !== this.#local?.id && this.#transport.isAbsent(store)
   }
 
+  /** See `Transport.isCongested`. */
+  get isCongested(): boolean {
+    return this.#transport.isCongested
+  }
+
   /** Rotates through `stores` by `turn`, preferring reachable ones. Undefined if the list is empty. */
   pickStore(stores: readonly StoreId[], turn: number): StoreId | undefined {
     const present = stores.filter((store) => !this.isAbsent(store))
@@ -106,7 +111,14 @@ export class Channel {
     return choice[turn % choice.length]
   }
 
-  request(store: StoreId, request: Request, timeoutMs: number, done: (reply: Reply | RequestFailure) => void): void {
+  /** For `congestedTimeoutMs`, see `Transport.request`. */
+  request(
+    store: StoreId,
+    request: Request,
+    timeoutMs: number,
+    done: (reply: Reply | RequestFailure) => void,
+    congestedTimeoutMs = timeoutMs,
+  ): void {
     if (store === this.#local?.id) {
       this.#local.request(request, timeoutMs, done)
       return
@@ -114,16 +126,16 @@ export class Channel {
     const isPlain = (request.kind === 'get' || request.kind === 'scan') && this.#isPlain(store)
     const voucher = isPlain || !isLinearizableRead(request) ? undefined : this.#local?.vouch(request.shard)
     if (isPlain || (voucher === undefined && !requestsTtls(request))) {
-      this.#send(store, withTtls(request, false), undefined, timeoutMs, done)
+      this.#send(store, withTtls(request, false), undefined, timeoutMs, congestedTimeoutMs, done)
       return
     }
-    this.#send(store, request, voucher, timeoutMs, (reply) => {
+    this.#send(store, request, voucher, timeoutMs, congestedTimeoutMs, (reply) => {
       if (typeof reply === 'string' || reply.kind !== 'error' || reply.error.code !== 'INVALID_ARGUMENT') {
         done(reply)
         return
       }
       this.#plainReads.set(store, PLAIN_READS)
-      this.#send(store, withTtls(request, false), undefined, timeoutMs, done)
+      this.#send(store, withTtls(request, false), undefined, timeoutMs, congestedTimeoutMs, done)
     })
   }
 
@@ -141,13 +153,14 @@ export class Channel {
     request: Request,
     voucher: Voucher | undefined,
     timeoutMs: number,
+    congestedTimeoutMs: number,
     done: (reply: Reply | RequestFailure) => void,
   ): void {
     if (this.isRetired) {
       void Promise.resolve().then(() => done('closed'))
       return
     }
-    this.#transport.request(store, encodeVouched(request, voucher), timeoutMs, (response) => {
+    const onResponse = (response: Uint8Array | RequestFailure): void => {
       if (typeof response === 'string') {
         // The map refresher handles the failures of its own requests.
         if (response !== 'closed' && (request.kind !== 'map' || request.isConfirmed === true)) this.onLeaderMissed()
@@ -161,6 +174,7 @@ export class Channel {
       }
       // An undecodable reply is treated as lost, because the write may have been applied.
       done(reply.ok ? reply.value : 'no-answer')
-    })
+    }
+    this.#transport.request(store, encodeVouched(request, voucher), timeoutMs, onResponse, congestedTimeoutMs)
   }
 }

@@ -156,8 +156,9 @@ export class RoutedCall {
     this.account.store = store
     const timeoutMs = isIdempotent ? Math.min(remainingMs, this.#attemptMs) : remainingMs
     const done = (reply: Reply | RequestFailure): void => this.#admit(reply, shard, store)
-    if (trace === undefined) channel.request(store, request, timeoutMs, done)
-    else requestTraced(this.#context, { store, request, timeoutMs, trace, attempt: this.#attempts }, done)
+    // On a congested link, another attempt would only queue a second reply behind the first.
+    if (trace === undefined) channel.request(store, request, timeoutMs, done, remainingMs)
+    else requestTraced(this.#context, { store, request, timeoutMs, remainingMs, trace, attempt: this.#attempts }, done)
   }
 
   /** A failed probe counts as an attempt that was not sent. */
@@ -280,6 +281,18 @@ export class RoutedCall {
       return
     }
     this.#extendAttempts()
+    if (failure === 'no-answer' && this.#context.channel.isCongested && !this.#context.channel.isAbsent(store)) {
+      this.#lastError = {
+        code: 'TIMEOUT',
+        message: `the response of store ${store} is delayed by other data on the connection to the broker`,
+        outcome: 'none',
+        retryable: true,
+        shard: shard.id,
+        hint: 'read fewer large values at a time, or raise the timeout',
+      }
+      this.#retryAfterBackoff()
+      return
+    }
     this.#lastError = {
       code: 'NO_LEADER',
       message: `store ${store} did not respond`,

@@ -9,6 +9,7 @@ interface TracedRequest {
   readonly store: StoreId
   readonly request: Request
   readonly timeoutMs: number
+  readonly remainingMs: number
   readonly trace: TraceContext
   /** Starts at 1. */
   readonly attempt: number
@@ -16,12 +17,12 @@ interface TracedRequest {
 
 export function requestTraced(
   { channel, clock, tracer }: Pick<RoutingContext, 'channel' | 'clock' | 'tracer'>,
-  { store, request, timeoutMs, trace, attempt }: TracedRequest,
+  { store, request, timeoutMs, remainingMs, trace, attempt }: TracedRequest,
   done: (reply: Reply | RequestFailure) => void,
 ): void {
   const context = tracer.child(trace)
   const startMs = clock.nowMs()
-  channel.request(store, withTrace(request, context), timeoutMs, (reply) => {
+  const onReply = (reply: Reply | RequestFailure): void => {
     tracer.record({
       name: 'route',
       kind: 'client',
@@ -33,7 +34,8 @@ export function requestTraced(
       error: errorOf(reply),
     })
     done(reply)
-  })
+  }
+  channel.request(store, withTrace(request, context), timeoutMs, onReply, remainingMs)
 }
 
 function errorOf(reply: Reply | RequestFailure): string | undefined {

@@ -38,6 +38,10 @@ class AuthenticatedWire implements Wire {
     return this.#wire.payloadBytesMax - AUTH_PREFIX_BYTES
   }
 
+  get bytesRead(): number | undefined {
+    return this.#wire.bytesRead
+  }
+
   publish(subject: string, bytes: Uint8Array): boolean {
     return this.#wire.publish(subject, this.#authenticator.sign(subject, bytes))
   }

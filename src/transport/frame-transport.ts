@@ -21,6 +21,7 @@ import { clientIncarnation } from './client-binding.ts'
 import { Counters } from './counters.ts'
 import { FRAME_VERSION, ITEM, REPLY, REQUEST_ENTRY } from './frame.ts'
 import { FrameAuthenticator, type FrameKeys } from './frame-authenticator.ts'
+import { InboundLag } from './inbound-lag.ts'
 import { TRANSPORT_LIMITS } from './limits.ts'
 import type { Stream } from './peer.ts'
 import { Peers } from './peers.ts'
@@ -116,7 +117,7 @@ export class FrameTransport implements Transport {
     this.#sender = new Sender(identity, clock, this.#wires, this.#peers, this.#pending, this.#counters, () =>
       this.#maintainSoon(),
     )
-    this.#deadlines = new RequestDeadlines(clock, this.#pending, this.#sender, {
+    this.#deadlines = new RequestDeadlines(clock, this.#pending, this.#sender, new InboundLag(this.#wire(REQUEST)), {
       onUnansweredProbe: () => this.selector?.suspect(),
       onSilentPeer: () => this.#maintainSoon(),
     })
@@ -174,7 +175,7 @@ export class FrameTransport implements Transport {
     return true
   }
 
-  request(to: PeerAddress, body: Uint8Array, timeoutMs: number, done: RequestDone): void {
+  request(to: PeerAddress, body: Uint8Array, timeoutMs: number, done: RequestDone, congestedTimeoutMs?: number): void {
     if (this.#state === 'closed') {
       this.#reject(done, 'closed')
       return
@@ -189,7 +190,7 @@ export class FrameTransport implements Transport {
     const waitMs = Math.max(1, Math.min(LIMITS.requestTimeoutMsMax, Math.ceil(timeoutMs)))
     const canSend = this.#sender.isOpen(REQUEST) && this.#sender.hasRoom(stream, body)
     const nowMs = this.#clock.nowMs()
-    const id = canSend ? this.#pending.open(nowMs, waitMs, done) : undefined
+    const id = canSend ? this.#pending.open(nowMs, waitMs, done, congestedTimeoutMs) : undefined
     if (id === undefined) {
       this.#reject(done, 'not-sent')
       return
@@ -243,6 +244,10 @@ export class FrameTransport implements Transport {
     known.isWanted = true
     this.#maintainSoon()
     return true
+  }
+
+  get isCongested(): boolean {
+    return this.#deadlines.isCongested
   }
 
   lastFrameMs(peer: PeerAddress): number {

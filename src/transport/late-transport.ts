@@ -48,8 +48,8 @@ export class LateTransport implements Transport {
     return this.#real?.send(to, lane, item) ?? false
   }
 
-  request(to: PeerAddress, body: Uint8Array, timeoutMs: number, done: RequestDone): void {
-    if (this.#real !== undefined) this.#real.request(to, body, timeoutMs, done)
+  request(to: PeerAddress, body: Uint8Array, timeoutMs: number, done: RequestDone, congestedTimeoutMs?: number): void {
+    if (this.#real !== undefined) this.#real.request(to, body, timeoutMs, done, congestedTimeoutMs)
     else this.#soon(() => done(this.#isClosed ? 'closed' : 'not-sent'))
   }
 
@@ -71,6 +71,10 @@ export class LateTransport implements Transport {
 
   async isTaken(address: PeerAddress): Promise<boolean | undefined> {
     return await this.#real?.isTaken(address)
+  }
+
+  get isCongested(): boolean {
+    return this.#real?.isCongested ?? false
   }
 
   lastFrameMs(peer: PeerAddress): number {

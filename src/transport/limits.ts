@@ -46,6 +46,8 @@ export const TRANSPORT_LIMITS = {
    * so that a local pause counts as one at most.
    */
   unansweredProbesMax: 4,
+  /** A connection whose messages wait this long is congested. It exceeds the round trip to any supported broker. */
+  congestedLagMs: 500,
   /**
    * When two instances share an address, one that is silent for this long loses it. Frames are not in flight for so
    * long, and a live store sends every second.

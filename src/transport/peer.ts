@@ -127,6 +127,8 @@ export class Stream {
   lastFrameMs = Number.NEGATIVE_INFINITY
   /** Probes sent since then. */
   unansweredProbes = 0
+  /** When the last of them was sent. */
+  probedMs = 0
   /** Frames from the peer may have been lost before this time. */
   gapMs = Number.NEGATIVE_INFINITY
   #sent: number

@@ -19,6 +19,8 @@ class Slot {
   /** The stream and frame number determine whether the request has been sent. */
   stream: Stream | undefined
   openedMs = 0
+  /** While the connection is congested, the request waits beyond its timeout, until this time. */
+  latestMs = 0
   frameNumber = 0
 }
 
@@ -26,20 +28,20 @@ export class PendingRequests {
   readonly #slots: Slot[] = []
   readonly #free: number[] = []
   readonly #wheel = new TimerWheel(SLOTS, TRANSPORT_LIMITS.timerSlotMs, LIMITS.requestTimeoutMsMax + 1_000)
-  readonly #onDue = (index: number): void => this.#expire(index)
 
   get size(): number {
     return this.#wheel.size
   }
 
   /** Returns the id of a new request, or undefined if the table is full. */
-  open(nowMs: number, timeoutMs: number, done: RequestDone): number | undefined {
+  open(nowMs: number, timeoutMs: number, done: RequestDone, congestedTimeoutMs = 0): number | undefined {
     const index = this.#free.pop() ?? this.#slots.length
     if (index === SLOTS) return undefined
     if (index === this.#slots.length) this.#slots.push(new Slot())
     const slot = this.#at(index)
     slot.done = done
     slot.openedMs = nowMs
+    slot.latestMs = nowMs + congestedTimeoutMs
     this.#wheel.arm(index, nowMs, timeoutMs)
     return slot.generation * SLOTS + index
   }
@@ -66,8 +68,12 @@ export class PendingRequests {
   }
 
   /** Fails the requests whose deadline has passed. */
-  advance(nowMs: number): void {
-    this.#wheel.advance(nowMs, this.#onDue)
+  advance(nowMs: number, isCongested = false): void {
+    this.#wheel.advance(nowMs, (index) => {
+      const leftMs = isCongested ? this.#at(index).latestMs - nowMs : 0
+      if (leftMs > 0) this.#wheel.arm(index, nowMs, Math.min(leftMs, TRANSPORT_LIMITS.congestedLagMs))
+      else this.#expire(index)
+    })
   }
 
   /** A lower bound on the next deadline. */

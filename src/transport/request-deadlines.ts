@@ -1,6 +1,10 @@
-/** Expires requests at their deadline, or when their peer falls silent. One timer runs while any are pending. */
+/**
+ * Expires requests at their deadline, or when their peer falls silent. One timer runs while any are pending. Neither
+ * a peer nor a request is given up because its reply waits behind other data; see `InboundLag`.
+ */
 import type { Clock, Timer } from '../base/index.ts'
 import { REQUEST } from './channels.ts'
+import type { InboundLag } from './inbound-lag.ts'
 import { TRANSPORT_LIMITS } from './limits.ts'
 import type { PendingRequests } from './pending-requests.ts'
 import type { Sender } from './sender.ts'
@@ -15,6 +19,7 @@ export class RequestDeadlines {
   readonly #clock: Clock
   readonly #pending: PendingRequests
   readonly #sender: Sender
+  readonly #lag: InboundLag
   readonly #handlers: SilenceHandlers
   #timer: Timer | undefined
   #dueMs = 0
@@ -23,10 +28,11 @@ export class RequestDeadlines {
   #openedMs = 0
   #isClosed = false
 
-  constructor(clock: Clock, pending: PendingRequests, sender: Sender, handlers: SilenceHandlers) {
+  constructor(clock: Clock, pending: PendingRequests, sender: Sender, lag: InboundLag, handlers: SilenceHandlers) {
     this.#clock = clock
     this.#pending = pending
     this.#sender = sender
+    this.#lag = lag
     this.#handlers = handlers
   }
 
@@ -35,6 +41,10 @@ export class RequestDeadlines {
     const checkMs = nowMs + TRANSPORT_LIMITS.silenceCheckMs
     if (checkMs < this.#nextSilenceCheckMs) this.#nextSilenceCheckMs = checkMs
     this.#arm(Math.min(checkMs, nowMs + waitMs + TRANSPORT_LIMITS.timerSlotMs), nowMs)
+  }
+
+  get isCongested(): boolean {
+    return this.#lag.isCongested
   }
 
   onOpened(): void {
@@ -63,7 +73,7 @@ export class RequestDeadlines {
   #expireDueRequests(): void {
     if (this.#isClosed) return
     const nowMs = this.#clock.nowMs()
-    this.#pending.advance(nowMs)
+    this.#pending.advance(nowMs, this.isCongested)
     if (nowMs >= this.#nextSilenceCheckMs) {
       // Reset first, because a failed request's callback may send new requests.
       this.#nextSilenceCheckMs = Number.POSITIVE_INFINITY
@@ -82,7 +92,7 @@ export class RequestDeadlines {
   #expireSilentStreams(nowMs: number): number {
     // Silence says nothing about peers while the local connection is down.
     if (!this.#sender.isOpen(REQUEST)) return TRANSPORT_LIMITS.silenceCheckMs
-    let isIdle = true
+    let isIdle = !this.isCongested
     for (const [stream, { oldestMs, newestMs }] of this.#pending.waiting()) {
       if (nowMs - newestMs < TRANSPORT_LIMITS.calmAfterMs) isIdle = false
       const silentMs = nowMs - Math.max(stream.lastFrameMs, oldestMs, this.#openedMs)
@@ -90,8 +100,13 @@ export class RequestDeadlines {
       if (stream.unansweredProbes > 0) this.#handlers.onUnansweredProbe()
       if (stream.unansweredProbes < TRANSPORT_LIMITS.unansweredProbesMax) {
         stream.unansweredProbes++
+        stream.probedMs = nowMs
         isIdle = false
         this.#sender.probe(stream)
+        continue
+      }
+      if (this.#lag.isBehind(stream.probedMs)) {
+        isIdle = false
         continue
       }
       stream.unansweredProbes = 0
@@ -99,6 +114,7 @@ export class RequestDeadlines {
       this.#handlers.onSilentPeer()
       this.#pending.expireOn(stream)
     }
+    if (this.#pending.size > 0) this.#lag.sample(nowMs)
     return isIdle ? TRANSPORT_LIMITS.calmCheckMs : TRANSPORT_LIMITS.silenceCheckMs
   }
 }

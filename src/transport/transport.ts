@@ -96,14 +96,18 @@ export interface Transport {
   /**
    * Queues a request for the next frame. `done` is called exactly once, asynchronously, with the response or the
    * failure. `timeoutMs` is clamped to 1..LIMITS.requestTimeoutMsMax and rounded up to 16 ms. Requests beyond
-   * LIMITS.inflightRequestsMax are rejected.
+   * LIMITS.inflightRequestsMax are rejected. While the transport `isCongested`, the request waits for up to
+   * `congestedTimeoutMs` instead, because its response is probably on its way. The peer still sees `timeoutMs`.
    */
   request(
     to: PeerAddress,
     body: Uint8Array,
     timeoutMs: number,
     done: (response: Uint8Array | RequestFailure) => void,
+    congestedTimeoutMs?: number,
   ): void
+  /** Whether incoming messages wait at the broker for long, because the link is slower than their senders. */
+  readonly isCongested: boolean
   /**
    * Whether the peer sent a goodbye, or ignored probes for about 1.5 s while a request was pending. An absent peer is
    * probed until it responds or is evicted.

@@ -21,6 +21,8 @@ export interface Wire {
    * it, `GrantGate` defers no grant.
    */
   readonly flush?: (() => Promise<boolean>) | undefined
+  /** The bytes received on the current connection, including those of an incomplete message. See `InboundLag`. */
+  readonly bytesRead?: number | undefined
   /** The subscription survives reconnects. `deliver` is never called synchronously. */
   subscribe(subject: string, deliver: (bytes: Uint8Array) => void): void
   /** Registers the single listener for changes of `isOpen`. */

@@ -1,0 +1,138 @@
+/** A native client whose link from the broker is slower than the stores that answer it. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setTimeout as delay } from 'node:timers/promises'
+import { createRouter, type Router } from '../../src/router/index.ts'
+import { systemClock } from '../../src/server/system.ts'
+import { CHANNELS } from '../../src/transport/channels.ts'
+import { FrameTransport, type Transport } from '../../src/transport/index.ts'
+import { MemoryWire } from '../../src/transport/memory/memory-wire.ts'
+import { TestCluster } from '../store/cluster.ts'
+
+const VALUE_BYTES = 1_000_000
+const TICK_MS = 10
+/** Spread over all shards. */
+const KEYS = Array.from({ length: 16 }, (_, i) => `${String.fromCharCode(16 * i + 8)}key`)
+const READ = { consistency: 'linearizable', timeoutMs: 60_000 } as const
+
+/** Delivers messages, and the answers to pings, in the order in which the broker has queued them. */
+class SlowWire extends MemoryWire {
+  bytesRead = 0
+  /** 8 Mbit/s. */
+  bytesPerMs = 1_000
+  readonly #queue: { bytes: number; readonly deliver: () => void }[] = []
+  #timer = systemClock.after(TICK_MS, () => this.#read())
+
+  override subscribe(subject: string, deliver: (bytes: Uint8Array) => void): void {
+    super.subscribe(subject, (bytes) => this.#queue.push({ bytes: bytes.length, deliver: () => deliver(bytes) }))
+  }
+
+  flush(): Promise<boolean> {
+    return new Promise((resolve) => this.#queue.push({ bytes: 'PONG\r\n'.length, deliver: () => resolve(true) }))
+  }
+
+  override close(): Promise<void> {
+    this.#timer.cancel()
+    return super.close()
+  }
+
+  #read(): void {
+    this.#timer = systemClock.after(TICK_MS, () => this.#read())
+    for (
+      let left = this.bytesPerMs * TICK_MS, [next] = this.#queue;
+      next !== undefined && left > 0;
+      [next] = this.#queue
+    ) {
+      const bytes = Math.min(left, next.bytes)
+      this.bytesRead += bytes
+      left -= bytes
+      next.bytes -= bytes
+      if (next.bytes === 0) this.#queue.shift()?.deliver()
+    }
+  }
+}
+
+interface Link {
+  readonly cluster: TestCluster
+  readonly wire: SlowWire
+  readonly transport: Transport
+  readonly router: Router
+}
+
+function withLink(run: (link: Link) => Promise<void>): Promise<void> {
+  return TestCluster.with({ shards: 3 }, async (cluster) => {
+    for (const key of KEYS)
+      await cluster.router.put(key, Buffer.alloc(VALUE_BYTES, key, 'latin1'), { kind: 'none' }, {})
+    const shared = { clock: systemClock, random: cluster.random }
+    const wire = new SlowWire(cluster.hub, 'far')
+    const transport = new FrameTransport(
+      { clusterId: 'test', address: 'far', incarnation: '', ...shared },
+      CHANNELS.map(() => wire),
+    )
+    const router = createRouter({ ...shared, transport, anyStore: () => 's1', close: () => transport.close() })
+    try {
+      await router.locate('a')
+      await run({ cluster, wire, transport, router })
+    } finally {
+      await router.close()
+    }
+  })
+}
+
+/** Returns the time until the transport gives up on a store that has just been cut off. */
+async function detectionMs({ cluster, transport }: Link, store: string): Promise<number> {
+  cluster.hub.cut('far', store)
+  const startMs = systemClock.nowMs()
+  const reply = await new Promise((resolve) => transport.request(store, new Uint8Array(1), 60_000, resolve))
+  assert.deepEqual([reply, transport.isAbsent(store)], ['no-answer', true])
+  return systemClock.nowMs() - startMs
+}
+
+test('parallel gets of large values succeed, and each value crosses the link once', () =>
+  withLink(async ({ cluster, router, wire }) => {
+    const leaders = cluster.store('s1').map.map.shards.map(({ id }) => cluster.store('s1').map.leaders[id])
+    assert(new Set(leaders).size > 1, 'several stores share the link')
+    const found = await Promise.all(KEYS.map(async (key) => (await router.get(key, READ)).found?.value))
+    assert.deepEqual(
+      found.map((value) => [value?.length, value?.[0]]),
+      KEYS.map((key) => [VALUE_BYTES, key.charCodeAt(0)]),
+    )
+    assert(wire.bytesRead < (KEYS.length + 1) * VALUE_BYTES, `${wire.bytesRead} bytes crossed the link`)
+  }))
+
+test('the gets that the link cannot deliver by their deadline fail with TIMEOUT', () =>
+  withLink(async ({ router }) => {
+    const gets = KEYS.map((key) => router.get(key, { ...READ, timeoutMs: 10_000 }))
+    const codes = (await Promise.allSettled(gets)).flatMap((get) => (get.status === 'rejected' ? get.reason.code : []))
+    assert.deepEqual(new Set(codes), new Set(['TIMEOUT']))
+    assert(codes.length <= 8, `${codes.length} gets failed`)
+  }))
+
+test('a dead store is noticed as quickly beside the data of others, if the link keeps up', () =>
+  withLink(async (link) => {
+    const { router, wire } = link
+    wire.bytesPerMs = 20_000
+    const [key = ''] = KEYS
+    const store = (await router.get(key, READ)).served.leader
+    const [one = '', other = ''] = ['s1', 's2', 's3'].filter((id) => id !== store)
+    const idleMs = await detectionMs(link, one)
+    let isReading = true
+    const reading = (async () => {
+      while (isReading) await router.get(key, READ)
+    })()
+    const busyMs = await detectionMs(link, other)
+    isReading = false
+    await reading
+    assert(idleMs <= 1_500 && busyMs <= 1_500, `after ${idleMs} and ${busyMs} ms`)
+  }))
+
+test('a store is given up as quickly if a congested link stops delivering', () =>
+  withLink(async (link) => {
+    const gets = Promise.allSettled(KEYS.map((key) => link.router.get(key, { ...READ, timeoutMs: 5_000 })))
+    await delay(2_000)
+    assert.equal(link.transport.isCongested, true)
+    link.wire.bytesPerMs = 0
+    const tookMs = await detectionMs(link, 's2')
+    assert(tookMs <= 1_500, `after ${tookMs} ms`)
+    await gets
+  }))
