@@ -178,3 +178,19 @@ test('a watch keeps following its first pages after a later page has failed', ()
     await poll('the change', WAIT_MS, () => keys[KEYS.length] === 'a')
     watch.close()
   }))
+
+test('a get reserves memory only for the keys that are not in memory', (t) =>
+  withValues(async (cluster) => {
+    const start = t.mock.method(cluster.store('s1').loop.reads, 'start')
+    const unflushed = KEYS.map((key) => `small/${key}`)
+    for (const key of unflushed) await cluster.client.put(key, key)
+    const [large, ...small] = await cluster.router.getMany(['a', ...unflushed], READ)
+    assert.deepEqual(
+      [keyOf(large), ...small.map((found) => Buffer.from(found?.value ?? []).toString())],
+      ['a', ...unflushed],
+    )
+    assert.deepEqual(
+      start.mock.calls.map(({ arguments: [bytes] }) => bytes),
+      [MiB],
+    )
+  }))

@@ -1,5 +1,6 @@
 /**
  * The writes that wait in one flow of the `WritePacer`. A write whose key differs from most waiting keys overtakes them.
+ * A `ReadQueue` orders its backlog of reads in the same way.
  *
  * Callers without a token can be told apart only by their keys, whose structure is unknown. The queue therefore counts
  * the characters of the waiting keys, and measures the *rarity* of a new key as the greatest of these ratios:
@@ -45,6 +46,12 @@ export class PacedQueue<Write> {
   /** The write whose turn it is. */
   get next(): Write | undefined {
     return this.#lanes.values().next().value?.values().next().value
+  }
+
+  /** The first of the lane with the rarest keys, regardless of turns. */
+  get rarest(): Write | undefined {
+    const lane = Math.max(...this.#lanes.keys())
+    return this.#lanes.get(lane)?.values().next().value
   }
 
   /** Returns the number of writes that are ahead of it in its lane. */

@@ -2,16 +2,16 @@
  * Limits the engine reads of client requests. Each reserves the most that it can return, because sizes are unknown
  * before reading. Apply does not pass through here, and so never waits for clients.
  *
- * Waiting reads are queued per caller, point reads apart from larger ones, and the queues take turns. A queue with a
- * backlog serves its newest read first (adaptive LIFO), so that a burst does not delay the requests after it.
+ * Waiting reads are queued per caller, point reads apart from larger ones, and the queues take turns. `ReadQueue` has
+ * the order within a queue. A read whose turn it is blocks the others until it fits, so none starves.
  * A caller with few point reads goes first, as in FQ-CoDel, because a round of all queues can take seconds.
  * Reads also wait while their replies could not be sent, because they would only be rejected afterwards.
  */
 import { type Clock, LIMITS, type MemoryBudget, type MemoryShare, type Timer } from '../../base/index.ts'
 import { type Call, respondWithError } from '../replica/call.ts'
 import { deferredForMemory, draining } from '../replica/errors.ts'
+import { ReadQueue, type WaitingRead } from './read-queue.ts'
 
-const BACKLOG_MS = 100
 const TURN_BYTES = 8 * LIMITS.valueBytesMax
 /** A queue of at most this many point reads has priority. At most this many of them precede each other read. */
 const SPARSE_READS_MAX = 8
@@ -21,12 +21,6 @@ const EXPECTED_BYTES_MAX = 4 * LIMITS.valueBytesMax
 const AVERAGED_BYTES = 32 * LIMITS.valueBytesMax
 /** The transport does not announce that its backlog has drained. */
 const POLL_MS = 5
-
-interface WaitingRead {
-  readonly call: Call
-  readonly bytes: number
-  readonly retry: () => void
-}
 
 /** A page, the engine's read-ahead, and the record that ends the page. */
 export function scanCost(pageBytesMax: number): number {
@@ -41,13 +35,14 @@ export class ReadScheduler {
   readonly #clock: Clock
   readonly #flush: () => void
   /** In the order of their turns. None is empty. */
-  readonly #queues = new Map<string, WaitingRead[]>()
+  readonly #queues = new Map<string, ReadQueue>()
   #turnBytes = 0
   #sparseReads = 0
   /** A moving average of the fraction of its reservation that a read returns. */
   #utilisation = 0
   #poll: Timer | undefined
-  #isDispatching = false
+  /** The read that is being served again. It stays set only if that read does not have to wait again. */
+  #resumed: WaitingRead | undefined
   #isScheduled = false
 
   /** `flush` starts the fetches of reads that have waited. */
@@ -66,7 +61,8 @@ export class ReadScheduler {
 
   /** If true, the caller may `start` its read. Otherwise it must `wait`. */
   admits(call: Call, bytes: number): boolean {
-    return this.#fits(bytes) && (this.#isDispatching || (this.#queues.size === 0 && this.#canReply(call, bytes)))
+    if (!this.#fits(bytes)) return false
+    return call === this.#resumed?.call || (this.#queues.size === 0 && this.#canReply(call, bytes))
   }
 
   start(bytes: number): void {
@@ -88,10 +84,16 @@ export class ReadScheduler {
 
   /** Calls `retry` once the read is admitted, or rejects the call. */
   wait(call: Call, bytes: number, retry: () => void): void {
+    if (call === this.#resumed?.call) {
+      // Some of its keys have left the cache. It keeps its place.
+      this.#resumed.bytes = bytes
+      this.#resumed = undefined
+      return
+    }
     const name = `${call.caller ?? ''} ${bytes > LIMITS.valueBytesMax}`
-    const queue = this.#queues.get(name)
-    if (queue === undefined) this.#queues.set(name, [{ call, bytes, retry }])
-    else queue.push({ call, bytes, retry })
+    const queue = this.#queues.get(name) ?? new ReadQueue()
+    if (queue.size === 0) this.#queues.set(name, queue)
+    queue.add(call, bytes, retry, this.#clock.nowMs())
     this.#schedule()
   }
 
@@ -110,13 +112,12 @@ export class ReadScheduler {
   #remove(matches: (read: WaitingRead) => boolean): Call[] {
     const removed: Call[] = []
     for (const [name, queue] of this.#queues) {
-      const kept: WaitingRead[] = []
-      for (const read of queue) {
-        if (matches(read)) removed.push(read.call)
-        else kept.push(read)
+      for (let read = queue.oldest; read !== undefined; read = read.newer) {
+        if (!matches(read)) continue
+        queue.remove(read)
+        removed.push(read.call)
       }
-      if (kept.length === 0) this.#queues.delete(name)
-      else this.#queues.set(name, kept)
+      if (queue.size === 0) this.#queues.delete(name)
     }
     return removed
   }
@@ -133,48 +134,53 @@ export class ReadScheduler {
 
   #dispatch(): void {
     this.#isScheduled = false
-    this.#isDispatching = true
     const nowMs = this.#clock.nowMs()
-    for (let read = this.#takeNext(nowMs); read !== undefined; read = this.#takeNext(nowMs)) read.retry()
-    this.#isDispatching = false
+    while (this.#startSparse() || this.#startNext(nowMs));
     this.#flush()
     this.#poll?.cancel()
     if (this.#queues.size > 0) this.#poll = this.#clock.after(POLL_MS, () => this.#schedule())
   }
 
-  #takeSparse(): WaitingRead | undefined {
-    if (this.#sparseReads >= SPARSE_READS_MAX || !this.#fits(LIMITS.valueBytesMax)) return undefined
+  #startSparse(): boolean {
+    if (this.#sparseReads >= SPARSE_READS_MAX || !this.#fits(LIMITS.valueBytesMax)) return false
     for (const [name, queue] of this.#queues) {
-      if (queue.length > SPARSE_READS_MAX || (queue[0] as WaitingRead).bytes > LIMITS.valueBytesMax) continue
+      const read = queue.oldest as WaitingRead
+      if (queue.size > SPARSE_READS_MAX || read.bytes > LIMITS.valueBytesMax || !this.#resume(queue, read)) continue
       this.#sparseReads++
-      this.#queues.delete(name)
-      if (queue.length > 1) this.#queues.set(name, queue)
-      return queue.shift()
+      this.#endTurn(name, queue)
+      return true
     }
-    return undefined
+    return false
   }
 
-  #takeNext(nowMs: number): WaitingRead | undefined {
-    const sparse = this.#takeSparse()
-    if (sparse !== undefined) return sparse
+  #startNext(nowMs: number): boolean {
     for (const [name, queue] of this.#queues) {
-      const index = nowMs - (queue[0] as WaitingRead).call.arrivedMs > BACKLOG_MS ? queue.length - 1 : 0
-      const read = queue[index] as WaitingRead
+      const read = queue.next(nowMs) as WaitingRead
       if (!this.#canReply(read.call, read.bytes)) continue
-      if (!this.#fits(read.bytes)) return undefined
-      queue.splice(index, 1)
+      if (!this.#fits(read.bytes) || !this.#resume(queue, read)) return false
       this.#sparseReads = 0
-      this.#chargeTurn(name, queue, read.bytes)
-      return read
+      this.#turnBytes += read.bytes
+      if (queue.size === 0 || this.#turnBytes >= TURN_BYTES) {
+        this.#turnBytes = 0
+        this.#endTurn(name, queue)
+      }
+      return true
     }
-    return undefined
+    return false
   }
 
-  #chargeTurn(name: string, queue: WaitingRead[], bytes: number): void {
-    this.#turnBytes += bytes
-    if (queue.length > 0 && this.#turnBytes < TURN_BYTES) return
-    this.#turnBytes = 0
+  /** Returns whether the read has left the queue. */
+  #resume(queue: ReadQueue, read: WaitingRead): boolean {
+    this.#resumed = read
+    read.retry()
+    if (this.#resumed !== read) return false
+    this.#resumed = undefined
+    queue.take(read)
+    return true
+  }
+
+  #endTurn(name: string, queue: ReadQueue): void {
     this.#queues.delete(name)
-    if (queue.length > 0) this.#queues.set(name, queue)
+    if (queue.size > 0) this.#queues.set(name, queue)
   }
 }

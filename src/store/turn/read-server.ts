@@ -113,12 +113,14 @@ export class ReadServer {
   #get(replica: Replica, call: Call, request: GetRequest, confirmedMs: number, asOfMs: number): void {
     const { keys, precedence } = request
     let values: (KvRecord | undefined)[] = []
+    let misses = 0
     for (const key of keys) {
       const known = this.#data.peek(key)
-      if (known === undefined) break
-      values = appended(values, known === null ? undefined : readRecord(known))
+      if (known !== undefined) {
+        if (misses === 0) values = appended(values, known === null ? undefined : readRecord(known))
+      } else if (++misses > this.#scheduler.sliceKeys) break
     }
-    const cost = this.#scheduler.getCost(keys.length - values.length)
+    const cost = this.#scheduler.getCost(misses > this.#scheduler.sliceKeys ? keys.length - values.length : misses)
     if (cost > 0 && !this.#scheduler.admits(call, cost)) {
       this.#defer(replica, call, cost)
       return
@@ -169,7 +171,7 @@ export class ReadServer {
     }
     scheduler.start(cost)
     const { sliceKeys } = scheduler
-    if (keys.length <= sliceKeys) {
+    if (cost <= scheduler.getCost(sliceKeys)) {
       this.#fetcher.fetch(keys, run, (reason) => {
         scheduler.finish(cost, 0)
         this.#rejectCorrupt(replica, dataGeneration, call, reason)

@@ -27,6 +27,14 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
     breaks: 'engine reads reserve the most that they can return',
   },
   {
+    id: 'serve a backlog of reads newest first',
+    area: 'memory',
+    file: 'src/store/turn/read-queue.ts',
+    before: "['oldest', 'newest', 'oldest', 'rarest']",
+    after: "['newest', 'rarest']",
+    breaks: 'no read starves',
+  },
+  {
     id: 'repeat a write whose reply does not fit',
     area: 'memory',
     file: 'src/router/backpressure.ts',
