@@ -40,6 +40,7 @@ export async function openResources(composition: Composition): Promise<Resources
     overlayBytes: options.overlayBytes,
     cacheBytes: options.cacheBytes ?? (memoryBytes === undefined ? undefined : defaultCacheBytes(memoryBytes)),
     runKeysMin: options.runKeysMin,
+    knownRangeLimits: options.knownRangeLimits,
     clock,
     logger: options.logger,
     ownership: storage.ownership,

@@ -1,5 +1,6 @@
 /** Durable storage: the shared Raft log, applied data and files. Ports are in this folder, and adapters below it. */
 
+export { EAGER_KNOWN_RANGES, type KnownRangeLimits } from './cache/known-ranges.ts'
 export { defaultCacheBytes } from './cache/record-cache.ts'
 export { expiryRowsFrom, metadataRowsOf, readExpiryRowKey } from './data-keys.ts'
 export {

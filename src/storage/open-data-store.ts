@@ -5,6 +5,7 @@
 import { existsSync } from 'node:fs'
 import path from 'node:path'
 import { type Clock, type Logger, present } from '../base/index.ts'
+import type { KnownRangeLimits } from './cache/known-ranges.ts'
 import { DAMAGED_BEFORE, type DataStore, DataStoreError } from './data-store.ts'
 import { tableBytesFor } from './directory/file-sizes.ts'
 import type { TableCompression } from './directory/table-compression.ts'
@@ -73,6 +74,8 @@ export interface DataStoreOptions {
   readonly cacheBytes?: number | undefined
   /** The shortest sorted run that the overlay keeps whole. The simulator lowers it, because it has few keys. */
   readonly runKeysMin?: number | undefined
+  /** The simulator lowers these too. */
+  readonly knownRangeLimits?: KnownRangeLimits | undefined
   readonly clock: Clock
   readonly logger?: Logger | undefined
   /** Whether the store has ever written to its Raft log. If so, a missing engine means data loss. */
@@ -152,6 +155,7 @@ export async function openDataStore(options: DataStoreOptions): Promise<DataStor
     runner: location.runnerOn(recovered.kv),
     overlayBytesMax: overlayLimit(options),
     cacheBytes: options.cacheBytes ?? CACHE_BYTES_DEFAULT,
+    knownRangeLimits: options.knownRangeLimits,
     runKeysMin: options.runKeysMin,
     clock,
     pause,

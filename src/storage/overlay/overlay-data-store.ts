@@ -3,6 +3,7 @@
  * and sequences snapshot installation and range deletion so that they survive crashes.
  */
 import { assert, type Clock, EMPTY_BYTES, FLOW } from '../../base/index.ts'
+import type { KnownRangeLimits } from '../cache/known-ranges.ts'
 import { belongsTo, expiryOf, expiryRowKey, metadataRowsOf } from '../data-keys.ts'
 import {
   type BulkWork,
@@ -74,6 +75,7 @@ export interface OverlayDataStoreParts extends StoredGroupsParts {
   readonly nextStagingNumber: number
   readonly overlayBytesMax: number
   readonly cacheBytes: number
+  readonly knownRangeLimits: KnownRangeLimits | undefined
   readonly runKeysMin: number | undefined
   readonly measureOverlap: (() => Promise<Overlap>) | undefined
   readonly measureMerge: SpaceReclaimerOptions['measureMerge']
@@ -117,7 +119,8 @@ export class OverlayDataStore implements DataStore {
     this.#kv = parts.kv
     const engineLacks = (row: DataKey): boolean => this.#lacks(row)
     this.#overlay = new Overlay(engineLacks, parts.runKeysMin)
-    this.#reads = new ReadPath({ ...parts, overlay: this.#overlay, engineLacks })
+    const track = (work: Promise<unknown>): void => this.#track(work)
+    this.#reads = new ReadPath({ ...parts, overlay: this.#overlay, engineLacks, track })
     this.#metadataFilter = new MetadataFilter(parts.kv, METADATA_RANGE)
     this.#expiryIndex = new ExpiryIndex(parts.kv, parts.ledger, (error) => this.#fail(error, 'update the expiry index'))
     const flushed = (): Promise<void> | undefined => this.#flushing
@@ -129,7 +132,7 @@ export class OverlayDataStore implements DataStore {
       flushed,
       unflushedBytes: () => this.overlayBytes,
       onWriteFailed: (error) => this.#fail(error, 'compact a range'),
-      track: (work) => this.#track(work),
+      track,
     })
     this.#sizer = new RangeSizer({
       ...parts,
@@ -199,12 +202,14 @@ export class OverlayDataStore implements DataStore {
   put(group: GroupId, key: DataKey, value: Uint8Array): void {
     if (this.#busy.size !== 0) this.#rejectBusy(group)
     this.#overlay.put(group, key, value)
+    this.#reads.written(key, value)
     this.#indexExpiry(group, key, value)
   }
 
   writeRun(group: GroupId, run: SortedRun): void {
     this.#rejectBusy(group)
     this.#overlay.writeRun(group, run)
+    this.#reads.runWritten(run)
     if (!run.mayExpire) return
     for (let i = 0; i < run.keys.length; i++) {
       const value = run.valueAt(i)
@@ -239,6 +244,7 @@ export class OverlayDataStore implements DataStore {
   delete(group: GroupId, key: DataKey, valueBytes?: number): void {
     if (this.#busy.size !== 0) this.#rejectBusy(group)
     this.#overlay.delete(group, key, valueBytes)
+    this.#reads.written(key, null)
   }
 
   putLazily(group: GroupId, row: LazyRow): LazyPut {
@@ -361,6 +367,7 @@ export class OverlayDataStore implements DataStore {
   }
 
   async #runFlush(): Promise<void> {
+    this.#reads.beforeFlush()
     const frozen = this.#overlay.freeze()
     const states = encodeStates(frozen.states)
     const passesOn = this.#passesOn
@@ -470,8 +477,7 @@ export class OverlayDataStore implements DataStore {
   }
 
   async #install(group: GroupId, range: KeyRange, state: Uint8Array, file: string): Promise<void> {
-    this.#overlay.drop(group, range)
-    await this.#flushing
+    await this.#dropUnflushed(group, range)
     const isInstalled = (entry: DataKey): boolean => belongsTo(entry, range)
     try {
       const marker = { range, file, state }
@@ -492,8 +498,7 @@ export class OverlayDataStore implements DataStore {
   }
 
   async #destroy(group: GroupId, range: KeyRange, tombstone: Uint8Array | undefined): Promise<void> {
-    this.#overlay.drop(group, range)
-    await this.#flushing
+    await this.#dropUnflushed(group, range)
     try {
       await this.#groups.destroy(group, range, tombstone)
       this.#groups.markReplaced(group, tombstone)
@@ -503,9 +508,17 @@ export class OverlayDataStore implements DataStore {
     }
   }
 
+  /** Returns the running flush, which must end before the engine's range changes. */
+  #dropUnflushed(group: GroupId, range: KeyRange): Promise<void> | undefined {
+    this.#overlay.drop(group, range)
+    this.#reads.dropped()
+    return this.#flushing
+  }
+
   async close(): Promise<void> {
     this.#parts.runner.setInstallRate(Number.POSITIVE_INFINITY)
     this.#reclaimer.stop(false)
+    this.#reads.stop()
     try {
       if (this.#failure === undefined) await (this.flushesOnClose ? this.flush() : (this.#nextFlush ?? this.#flushing))
     } finally {
@@ -553,6 +566,7 @@ export class OverlayDataStore implements DataStore {
     if (this.#failure !== undefined) return this.#failure
     this.#failure = engineError(error, action)
     this.#reclaimer.stop(true)
+    this.#reads.stop()
     // Request a full scrub at the next open.
     if (this.#failure.code === 'DAMAGED') {
       this.#parts.corruption.setSuspect(true)

@@ -120,16 +120,20 @@ export function scanMerged(
   slice: OverlaySlice,
   options: ScanOptions,
   iterate: (iterated: { readonly reverse: boolean; readonly pageBytes: number }) => EngineIterator,
+  page = new PageBuilder(options),
 ): Promise<ScanPage> {
-  assert(options.itemsMax > 0 && options.bytesMax > 0, `a page of ${options.itemsMax} items holds something`)
   if (options.end !== undefined && options.end <= options.start) return Promise.resolve({ items: [], more: false })
   const pageBytes = Math.min(options.bytesMax, PAGE_BYTES_MAX)
-  return mergePage(slice, iterate({ reverse: options.reverse, pageBytes }), options)
+  return mergePage(slice, iterate({ reverse: options.reverse, pageBytes }), options, page)
 }
 
 /** Merges the slice with the iterator (over the same range, in the same direction) to one page. Closes the iterator. */
-async function mergePage(slice: OverlaySlice, iterator: EngineIterator, options: ScanOptions): Promise<ScanPage> {
-  const page = new PageBuilder(options)
+async function mergePage(
+  slice: OverlaySlice,
+  iterator: EngineIterator,
+  options: ScanOptions,
+  page: PageBuilder,
+): Promise<ScanPage> {
   let position = 0
   try {
     for (let extra = 0; ; extra = Math.min(HIDDEN_ITEMS_MAX, 2 * extra + 1)) {
@@ -181,7 +185,9 @@ function addOverlay(slice: OverlaySlice, position: number, page: PageBuilder): v
   if (value !== null && value !== undefined) page.add(slice.keys[position] as DataKey, value)
 }
 
-class PageBuilder {
+export class PageBuilder {
+  /** Receives each whole record, including the one that does not fit. */
+  onRecord: ((key: DataKey, value: Uint8Array) => void) | undefined
   readonly #options: ScanOptions
   readonly #items: ScanItem[] = []
   #count = 0
@@ -189,6 +195,7 @@ class PageBuilder {
   #full = false
 
   constructor(options: ScanOptions) {
+    assert(options.itemsMax > 0 && options.bytesMax > 0, `a page of ${options.itemsMax} items holds something`)
     this.#options = options
   }
 
@@ -207,6 +214,7 @@ class PageBuilder {
 
   add(key: DataKey, value: Uint8Array): void {
     if (this.#full) return
+    this.onRecord?.(key, value)
     const kept = this.#kept(value)
     const bytes = this.#bytes + key.length + kept.length
     // The first item always fits, so that a page makes progress whatever its limits.

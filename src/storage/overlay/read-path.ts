@@ -1,22 +1,30 @@
 /**
- * The read path of the data store. A get tries the overlay, the caches and then the engine. A scan merges the overlay with
- * an engine iterator. The data store reports every change, so that the caches stay current.
+ * The read path of the data store. A get tries the overlay, the caches and then the engine. A scan begins with a known
+ * range if it can, and then merges the overlay with an engine iterator.
+ * The data store reports every change, so that the caches stay current.
  */
 import { isMetadataRow } from '../../base/index.ts'
+import { type DirectedScan, RANGE_BYTES_MAX } from '../cache/known-range.ts'
+import { type KnownRangeLimits, KnownRanges, type Observation } from '../cache/known-ranges.ts'
 import { RecordCache } from '../cache/record-cache.ts'
 import { EXPIRY_INDEX, USER_KEYS_END } from '../data-keys.ts'
-import type { CacheStats, DataKey, KeyRange, ReadBounds, ScanOptions, ScanPage } from '../data-store.ts'
+import type { CacheStats, DataKey, KeyRange, ReadBounds, ScanOptions, ScanPage, SortedRun } from '../data-store.ts'
 import type { KvStore } from '../kv-store.ts'
 import { engineKey, engineRange } from '../layout.ts'
+import type { RangeLedger } from '../space/range-ledger.ts'
 import type { Overlay } from './overlay.ts'
 import type { OverlayGeneration } from './overlay-generation.ts'
-import { captureOverlay, engineEntriesMax, scanMerged } from './overlay-scan.ts'
+import { captureOverlay, engineEntriesMax, type OverlaySlice, PageBuilder, scanMerged } from './overlay-scan.ts'
 import { getInSlices } from './sliced-read.ts'
 
 interface ReadPathParts {
   readonly kv: KvStore
   readonly overlay: Overlay
+  readonly ledger: RangeLedger
   readonly cacheBytes: number
+  readonly knownRangeLimits: KnownRangeLimits | undefined
+  /** Takes charge of a background read. */
+  readonly track: (work: Promise<unknown>) => void
   /** Returns true only if the engine certainly lacks a metadata row. */
   readonly engineLacks: (row: DataKey) => boolean
 }
@@ -26,6 +34,8 @@ export class ReadPath {
   readonly #kv: KvStore
   readonly #overlay: Overlay
   readonly #records: RecordCache
+  readonly #known: KnownRanges
+  #isStopped = false
   #hits = 0
   #misses = 0
 
@@ -34,6 +44,13 @@ export class ReadPath {
     this.#kv = parts.kv
     this.#overlay = parts.overlay
     this.#records = new RecordCache(parts.cacheBytes)
+    this.#known = new KnownRanges({
+      limits: parts.knownRangeLimits,
+      storedTombstones: (bounds) => parts.ledger.tombstonesIn(engineRange(bounds)),
+      extend: (scan) => {
+        if (!this.#isStopped) parts.track(this.#extend(scan))
+      },
+    })
   }
 
   get stats(): CacheStats {
@@ -92,16 +109,78 @@ export class ReadPath {
     return values
   }
 
+  /** Captures the known range and the overlay and opens the iterator synchronously, for a consistent view. */
   scan(options: ScanOptions): Promise<ScanPage> {
+    const { start, end = USER_KEYS_END } = options
+    if (start < end && end <= USER_KEYS_END) return this.#scanRecords({ ...options, end }, false)
+    return this.#merge(this.#capture(options), options, new PageBuilder(options))
+  }
+
+  #scanRecords(options: ScanOptions & DirectedScan, isExtension: boolean): Promise<ScanPage> {
+    const { start, end, reverse, itemsMax } = options
+    const page = new PageBuilder(options)
+    const known = this.#known.find(options, isExtension)
+    const records = known?.records(options, reverse) ?? []
+    let rest = options
+    if (known !== undefined) {
+      for (const [key, value] of records) page.add(key, value)
+      const beyond = reverse ? { start, end: known.start } : { start: known.end, end }
+      if (page.full || beyond.start >= beyond.end) return Promise.resolve(page.finish())
+      rest = { ...options, ...beyond, itemsMax: itemsMax - records.length }
+    }
+    const slice = this.#capture(rest)
+    const observation = this.#known.observe({ start, end, reverse, itemsMax }, known, slice)
+    if (observation === undefined) return this.#merge(slice, rest, page)
+    page.onRecord = (key, value) => this.#known.collect(observation, key, value)
+    for (const [key, value] of records) page.onRecord(key, value)
+    return this.#mergeObserved(observation, rest, page)
+  }
+
+  async #mergeObserved(observation: Observation, options: ScanOptions, page: PageBuilder): Promise<ScanPage> {
+    try {
+      const result = await this.#merge(observation.slice, options, page)
+      this.#known.remember(observation, result.more)
+      return result
+    } catch (error) {
+      this.#known.abandon(observation)
+      throw error
+    }
+  }
+
+  /** It runs within a write, which must not see its errors. */
+  async #extend(scan: DirectedScan): Promise<void> {
+    await this.#scanRecords({ ...scan, keysOnly: false, bytesMax: RANGE_BYTES_MAX }, true)
+  }
+
+  #capture(options: ScanOptions): OverlaySlice {
+    return captureOverlay(this.#overlay.generations(options), options)
+  }
+
+  #merge(slice: OverlaySlice, options: ScanOptions, page: PageBuilder): Promise<ScanPage> {
     // Values are read even for a keys-only scan, because their checksums cover the keys. Expiry index entries are
     // exempt: readers verify them against the record.
     const keysOnly = options.keysOnly && options.start >= EXPIRY_INDEX.start
-    // Capture the overlay and open the iterator synchronously, for a consistent view.
-    const slice = captureOverlay(this.#overlay.generations(options), options)
     const limit = engineEntriesMax(slice, options)
-    return scanMerged(slice, options, ({ reverse, pageBytes }) =>
-      this.#kv.iterate(engineRange(options), { reverse, pageBytes, keysOnly, limit }),
-    )
+    const range = engineRange(options)
+    return scanMerged(slice, options, (iterated) => this.#kv.iterate(range, { ...iterated, keysOnly, limit }), page)
+  }
+
+  /** Must be called right after each write to the overlay, except those of rows that are not records. */
+  written(key: DataKey, value: Uint8Array | null): void {
+    this.#known.write(key, value)
+  }
+
+  runWritten(run: SortedRun): void {
+    this.#known.writeRun(run)
+  }
+
+  /** Must be called when the overlay drops a group, whose uncovered writes it undoes even outside the group's range. */
+  dropped(): void {
+    this.#known.clear()
+  }
+
+  beforeFlush(): void {
+    this.#known.beforeFlush()
   }
 
   /** Must be called in the turn in which the generation leaves the overlay. */
@@ -113,10 +192,16 @@ export class ReadPath {
   /** Must be called when an installation or a removal ends. The range is not read while that runs. */
   replaced(range: KeyRange): void {
     this.#records.invalidateRange(range)
+    this.#known.clear()
   }
 
   /** Gets may have returned an obsolete version of the key, until it was rewritten. */
   repaired(key: DataKey): void {
     this.#records.invalidate([key])
+  }
+
+  /** Starts no further background reads. */
+  stop(): void {
+    this.#isStopped = true
   }
 }

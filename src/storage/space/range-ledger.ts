@@ -189,6 +189,17 @@ export class RangeLedger {
     this.#version++
   }
 
+  /** Estimates the tombstones in any range from the samples, which can miss a sixteenth of those of a shard. */
+  tombstonesIn({ start, end }: EngineRange): number {
+    let tombstones = 0
+    this.#countsAt(start)
+    for (let i = this.#last; i < this.#ranges.length && (this.#ranges[i] as Counts).start < end; i++) {
+      const { samples, stride } = this.#ranges[i] as Counts
+      for (const key of samples) if (start <= key && key < end) tombstones += stride
+    }
+    return tombstones
+  }
+
   /** Returns a copy, except for `total`. The range must not be empty, and must lie in one section of the engine. */
   countsOf(range: EngineRange): RangeCounts {
     const counts = this.#align(range)

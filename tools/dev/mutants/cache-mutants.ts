@@ -5,7 +5,10 @@ const DATA_STORE = 'src/storage/overlay/overlay-data-store.ts'
 const READ_PATH = 'src/storage/overlay/read-path.ts'
 const CACHE = 'src/storage/cache/record-cache.ts'
 const LOG = 'src/storage/cache/record-log.ts'
+const RANGE = 'src/storage/cache/known-range.ts'
+const RANGES = 'src/storage/cache/known-ranges.ts'
 
+const EXACT = 'a known range has exactly the live records'
 const LAST_WRITE = 'a read sees the last write'
 const WHOLE_RANGE = 'a snapshot replaces all of its range'
 
@@ -95,6 +98,111 @@ const ROWS: readonly Omit<Mutant, 'area'>[] = [
     before: 'this.#fits(bytes) || this.#hasMissedBefore(key)',
     after: 'true',
     breaks: 'reading many keys once does not displace the working set',
+  },
+  {
+    id: 'keep a put from the known ranges',
+    file: DATA_STORE,
+    before: 'this.#reads.written(key, value)',
+    after: '',
+    breaks: EXACT,
+  },
+  {
+    id: 'keep a delete from the known ranges',
+    file: DATA_STORE,
+    before: 'this.#reads.written(key, null)',
+    after: '',
+    breaks: EXACT,
+  },
+  {
+    id: 'keep a run from the known ranges',
+    file: RANGES,
+    before: 'range.write(keys[i] as DataKey, valueAt(i))',
+    after: 'void 0',
+    breaks: EXACT,
+  },
+  {
+    id: 'ignore the writes during an observed scan',
+    file: RANGES,
+    before: 'for (const [key, value] of writes) range.write(key, value)',
+    after: 'void writes',
+    breaks: EXACT,
+  },
+  {
+    id: 'ignore a run during an observed scan',
+    file: RANGES,
+    before: 'this.#note(observation, keys[i] as DataKey, valueAt(i))',
+    after: 'void 0',
+    breaks: EXACT,
+  },
+  {
+    id: 'remember a scan whose writes were discarded',
+    file: RANGES,
+    before: '> OBSERVED_WRITE_BYTES_MAX) this.abandon(observation)',
+    after: '> OBSERVED_WRITE_BYTES_MAX) return',
+    breaks: EXACT,
+  },
+  {
+    id: 'remember a scan that a removal overtook',
+    file: RANGES,
+    before: '    this.#observations = []\n',
+    after: '',
+    breaks: EXACT,
+  },
+  {
+    id: 'remember a scan that failed',
+    file: READ_PATH,
+    before: 'this.#known.abandon(observation)',
+    after: 'this.#known.remember(observation, false)',
+    breaks: EXACT,
+  },
+  {
+    id: 'keep known ranges when writes are undone',
+    file: DATA_STORE,
+    before: 'this.#reads.dropped()',
+    after: '',
+    breaks: EXACT,
+  },
+  {
+    id: 'keep a range that became known during a removal',
+    file: READ_PATH,
+    before: 'invalidateRange(range)\n    this.#known.clear()',
+    after: 'invalidateRange(range)',
+    breaks: EXACT,
+  },
+  {
+    id: 'know a range beyond the page of its scan',
+    file: RANGES,
+    before: 'if (more || hasMoreRecords)',
+    after: 'if (hasMoreRecords)',
+    breaks: EXACT,
+  },
+  {
+    id: 'know a range beyond the collected records',
+    file: RANGES,
+    before: 'if (more || hasMoreRecords)',
+    after: 'if (more)',
+    breaks: EXACT,
+  },
+  {
+    id: 'drop a known record without shrinking its range',
+    file: RANGE,
+    before: '      this.endAt(this.#keys[this.#last] as DataKey)\n',
+    after: '',
+    breaks: EXACT,
+  },
+  {
+    id: 'let known ranges overlap',
+    file: RANGES,
+    before: 'other.part({ start: other.start, end: start })',
+    after: 'other',
+    breaks: EXACT,
+  },
+  {
+    id: 'absorb a known range without its records',
+    file: RANGES,
+    before: ' && above[0].size === 0',
+    after: '',
+    breaks: EXACT,
   },
 ]
 

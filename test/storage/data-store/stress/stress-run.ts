@@ -5,19 +5,22 @@
 import assert from 'node:assert/strict'
 import { present, SeededRandom } from '../../../../src/base/index.ts'
 import { expiryOf, metadataRowsOf } from '../../../../src/storage/data-keys.ts'
-import type {
-  DataEngine,
-  DataStore,
-  PinnedData,
-  ScanOptions,
-  SnapshotExport,
-  SpaceContext,
+import {
+  type DataEngine,
+  type DataStore,
+  EAGER_KNOWN_RANGES,
+  type PinnedData,
+  type ScanOptions,
+  type SnapshotExport,
+  type SpaceContext,
 } from '../../../../src/storage/index.ts'
 import { bytes, openStore, text } from '../support.ts'
 import { checkExpiryIndex, checkExport, checkGets, checkPage, checkRange, type Model, partOf } from './checks.ts'
 import { EVERYTHING, GROUPS, type Group, Inputs, type Span } from './key-space.ts'
 
 const OVERLAY_BYTES = 1 << 20
+/** Rounds alternate between small caches that change constantly and the defaults. */
+const SMALL_CACHES = { cacheBytes: 2 << 20, knownRangeLimits: EAGER_KNOWN_RANGES }
 const VIEWS_MAX = 4
 const EXPORTS_MAX = 2
 const BACKGROUND_MAX = 8
@@ -65,6 +68,7 @@ export class StressRun {
     [40, () => this.#start(this.#store.flush())],
     [120, () => this.#get()],
     [80, () => this.#start(checkPage(this.#store, this.#model, this.#inputs.scan(this.#readableSpan())))],
+    [60, () => this.#consume()],
     [8, () => this.#pin()],
     [80, () => this.#readView()],
     [3, () => this.#export()],
@@ -85,7 +89,7 @@ export class StressRun {
   /** Each round opens and closes the store. */
   async run(rounds: number): Promise<void> {
     for (let round = 0; round <= rounds; round++) {
-      this.#opened = await openStore(this.#engineOf(round), OVERLAY_BYTES)
+      this.#opened = await openStore(this.#engineOf(round), OVERLAY_BYTES, round % 2 === 0 ? SMALL_CACHES : {})
       try {
         await this.#checkEverything()
         if (round < rounds) await this.#round()
@@ -207,6 +211,19 @@ export class StressRun {
     const bounds = { bytesMax: 2 ** random.between(14, 22), sliceKeys: random.between(1, 16) }
     const keys = this.#inputs.some(this.#readableSpan().keys, 100)
     this.#start(checkGets(this.#store, this.#model, keys, random.chance(500) ? bounds : undefined))
+  }
+
+  /** Uses one end of a group as a queue: scans its first page, and meanwhile deletes from it or puts a key before it. */
+  #consume(): void {
+    const random = this.#random
+    const group = this.#group()
+    const reverse = group.id % 2 === 1
+    const limits = { itemsMax: random.between(1, 20), bytesMax: 1 << 20 }
+    this.#start(checkPage(this.#store, this.#model, { ...group.range, ...limits, reverse, keysOnly: false }))
+    const keys = reverse ? group.keys.toReversed() : group.keys
+    const live = keys.filter((key) => this.#model.has(key))
+    if (random.chance(700)) this.#write(group, live.slice(random.below(2), random.between(1, 60)), true)
+    else this.#write(group, this.#inputs.some(keys.slice(0, 100), 3), false)
   }
 
   async #checkEveryKey(): Promise<void> {
