@@ -218,7 +218,7 @@ export interface ScrubStats {
 
 /** The record cache in this process. */
 export interface CacheStats {
-  /** Lookups of user keys without an unflushed write: those answered from memory, and those that went to the engine. */
+  /** Lookups of user keys without an unflushed write: those that `peek` answered, and those that went to the engine. */
   readonly hits: number
   readonly misses: number
   readonly bytes: number

@@ -57,12 +57,13 @@ export class ReadPath {
     return { hits: this.#hits, misses: this.#misses, bytes: this.#records.bytes, bytesMax: this.#parts.cacheBytes }
   }
 
-  peek(key: DataKey, isCounted: boolean): Uint8Array | null | undefined {
+  /** A use protects a cached record from eviction. */
+  peek(key: DataKey, isUse: boolean, isCounted = isUse): Uint8Array | null | undefined {
     const pending = this.#overlay.pending(key)
     if (pending !== undefined) return pending
     if (key.charCodeAt(0) > 0xff)
       return isMetadataRow(key) && this.#parts.engineLacks(key) ? null : this.#overlay.flushed(key)
-    const cached = this.#records.get(key, isCounted) ?? this.#overlay.flushed(key)
+    const cached = this.#records.get(key, isUse) ?? this.#overlay.flushed(key)
     if (isCounted && cached !== undefined) this.#hits++
     return cached
   }
@@ -73,7 +74,8 @@ export class ReadPath {
     const positions: number[] = []
     for (let i = 0; i < keys.length; i++) {
       const key = keys[i] as DataKey
-      const value = this.peek(key, true)
+      // Requests peek first, which has counted their hits.
+      const value = this.peek(key, true, false)
       if (value === undefined) {
         missing.push(key)
         positions.push(i)

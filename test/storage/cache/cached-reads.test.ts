@@ -121,11 +121,12 @@ test('scans, views and moves of other ranges leave the cache as it is', async (t
 
 test('a lookup counts once, as a hit or a miss, unless its key has an unflushed write', async (t) => {
   const store = await storeWithA(t)
-  await store.getMany(['a', 'absent'])
+  const keys = ['a', 'absent', 'pending']
   store.put(8, 'pending', bytes(''))
-  await store.getMany(['a', 'pending'])
-  store.peek('a')
-  store.peek('a')
-  store.peek('a', 'uncounted')
-  assert.deepEqual([store.cache.hits, store.cache.misses], [3, 2])
+  for (let request = 0; request < 3; request++) {
+    for (const key of keys) store.peek(key)
+    await store.getMany(keys)
+    store.peek('a', 'uncounted')
+  }
+  assert.deepEqual([store.cache.hits, store.cache.misses], [2, 4])
 })
