@@ -96,6 +96,8 @@ export class ChaosCluster {
       configOf: (id) => ({
         storage: {
           engine: engineAt(options, cluster.ids.indexOf(id)),
+          // The record cache must evict, and must not grow past the monitor's limit on memory.
+          cacheBytes: options.config === undefined ? '1MiB' : '16MiB',
           ...(options.config === undefined && { segmentBytes: '256KiB', overlayBytes: '1MiB' }),
         },
       }),
