@@ -92,6 +92,8 @@ const KINDS = [
   'rebuild',
   'compare',
   'discard-view-range',
+  'admit-barrier',
+  'await-barrier',
 ] as const satisfies readonly Request['kind'][]
 
 const CODES = Object.fromEntries(KINDS.map((kind, code) => [kind, code])) as Record<Request['kind'], number>

@@ -26,6 +26,7 @@ import { type CallTarget, RoutedCall } from './routed-call.ts'
 import type { RoutingContext } from './routing-context.ts'
 import { scatter } from './scatter.ts'
 import { withFinalRejection } from './single-use-key.ts'
+import { BarrierRounds } from './snapshot/barrier-rounds.ts'
 import { Snapshots } from './snapshot/snapshots.ts'
 import { commitReceipts } from './transactions/commit-receipts.ts'
 import { runTxn } from './txn.ts'
@@ -85,6 +86,7 @@ export class DataRouter implements StoreRouter {
   readonly #watches: WatchHub
   /** The lock resolver, which the local store also uses. */
   readonly locks: LockResolver
+  readonly #rounds: BarrierRounds
   readonly #snapshots: Snapshots
   readonly #ingestion: Ingestion
 
@@ -96,7 +98,8 @@ export class DataRouter implements StoreRouter {
     this.#close = close
     this.admin = new ClusterAdmin(context)
     this.#watches = new WatchHub(context)
-    this.#snapshots = new Snapshots(context)
+    this.#rounds = new BarrierRounds(context)
+    this.#snapshots = new Snapshots(context, this.#rounds)
     this.#ingestion = new Ingestion(context, this)
   }
 
@@ -365,7 +368,7 @@ export class DataRouter implements StoreRouter {
   }
 
   position(range: KeySpan, consistency: PositionConsistency, options: CallOptions = {}): Promise<StreamPosition> {
-    return fetchPosition(this.#context, range, consistency, options)
+    return fetchPosition(this.#context, this.#rounds, range, consistency, options)
   }
 
   changes(range: KeySpan, from: string, to: string, options: CallOptions = {}): Promise<ChangesPage> {

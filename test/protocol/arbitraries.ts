@@ -269,15 +269,25 @@ export const coldRequest: fc.Arbitrary<Request> = fc.oneof(
       bytesMax: atLeastOne,
     }),
   ),
-  fc.record({ kind: fc.constant('drain' as const), shards: shardsAsked }),
+  fc.record({ kind: fc.constant('admit-barrier' as const), shards: shardsAsked }),
+  fc.record({ kind: fc.constant('await-barrier' as const), shard: u48 }),
+  fc.record(
+    { kind: fc.constant('drain' as const), shards: shardsAsked, round: u32 },
+    { requiredKeys: ['kind', 'shards'] },
+  ),
   span.chain((range) =>
-    fc.record({
-      kind: fc.constant('pin' as const),
-      shards: shardsAsked,
-      start: fc.constant(range.start),
-      end: fc.constant(range.end),
-      restMs: u32,
-    }),
+    fc.record(
+      {
+        kind: fc.constant('pin' as const),
+        shards: shardsAsked,
+        start: fc.constant(range.start),
+        end: fc.constant(range.end),
+        restMs: u32,
+        round: u32,
+        furtherViews: u32,
+      },
+      { requiredKeys: ['kind', 'shards', 'start', 'end', 'restMs'] },
+    ),
   ),
   fc.record({
     kind: fc.constant('view' as const),
@@ -593,6 +603,14 @@ export const coldReply: fc.Arbitrary<Reply> = fc.oneof(
     view: u53,
     revision: u53,
     spans: fc.array(span, { maxLength: 4 }),
+  }),
+  fc.record({
+    kind: fc.constant('pinned' as const),
+    view: u53,
+    revision: u53,
+    spans: fc.array(span, { maxLength: 4 }),
+    cut: fc.record({ clusterMs: u48, shards: fc.array(fc.record({ start: key, revision: u53 }), { maxLength: 4 }) }),
+    furtherViews: fc.array(u53, { maxLength: 4 }),
   }),
   fc.record({ kind: fc.constant('allocate-ids' as const), first: u48 }),
   fc.record({

@@ -82,7 +82,7 @@ class Fixture {
     assert.equal(request.isDeferrable, undefined)
     if (this.overtaken === (kind === 'prepare' ? 'x' : 'a')) return said({ kind: 'conflict', index: 0 })
     if (kind === 'prepare') return said({ kind: 'prepared', number: 2, results: [PUT] })
-    if (this.rejections-- > 0) return said({ kind: 'locks-full' })
+    if (this.rejections-- > 0) return said({ kind: 'decided', isCommitted: false, clockMs: 0, results: [] })
     return said({ kind: 'decided', isCommitted: true, clockMs: 0, results: [PUT] })
   }
 }

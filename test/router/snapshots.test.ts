@@ -65,7 +65,7 @@ test('if a barrier fails, the views are closed and the snapshot is tried five ti
   const { error } = await failure(clock, router.snapshot(ALL))
   assert.match(error.message, /no snapshot could be taken: shard 2 has changed/)
   assert.equal(error.retryable, true)
-  const once = ['drain', 'pin', 'release', 'close']
+  const once = ['admit-barrier', 'drain', 'pin', 'release', 'close']
   // A store that leads the whole range is first asked to pin without a barrier.
   assert.deepEqual(asked, ['pin', ...once, ...once, ...once, ...once])
   assert.deepEqual([rests[0], rests.at(-1)], [0, LIMITS.restMsMax])

@@ -21,7 +21,7 @@ import {
   openSegmentLog,
 } from '../../src/storage/index.ts'
 import { RAFT_SETTINGS_DEFAULT, type RaftSettings, type Replica, RouterPort, Store } from '../../src/store/index.ts'
-import { createMemoryHub, type MemoryHub, openMemoryTransport, type Transport } from '../../src/transport/index.ts'
+import { createMemoryHub, type MemoryHub, openMemoryTransport } from '../../src/transport/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { ClientTarget } from '../support/client-target.ts'
 import { TEST_SEED } from '../support/seed.ts'
@@ -58,7 +58,7 @@ export class TestCluster {
   readonly #raft: RaftSettings
   readonly #options: TestClusterOptions
   readonly #placement: Pick<PlacementOptions, 'schedulers' | 'defaults'>
-  readonly #clientTransport: Transport
+  readonly #routers: TestCluster['router'][] = []
 
   private constructor(options: TestClusterOptions) {
     const { stores = 3, founders = Math.min(3, stores), shards = 1 } = options
@@ -79,23 +79,28 @@ export class TestCluster {
         running: undefined,
       })
     }
-    this.#clientTransport = openMemoryTransport(this.hub, {
-      clusterId: 'test',
-      address: 'client',
-      incarnation: '',
-      clock: systemClock,
-      random: this.random,
-    })
-    let next = 0
-    this.router = createRouter({
-      clock: systemClock,
-      random: this.random,
-      transport: this.#clientTransport,
-      anyStore: () => ids[next++ % ids.length] ?? 's1',
-      close: () => this.#clientTransport.close(),
-    })
+    this.router = this.addRouter()
     const world = { ...newClientWorld(), random: new SeededRandom(TEST_SEED) }
     this.client = new RouterClient(this.router, () => this.router.close(), undefined, world)
+  }
+
+  /** Connects the router of a further native client, which is closed with the cluster. */
+  addRouter(): ReturnType<typeof createRouter> {
+    const { random } = this
+    const address = `client${this.#routers.length || ''}`
+    const transport = openMemoryTransport(this.hub, {
+      clusterId: 'test',
+      address,
+      incarnation: '',
+      clock: systemClock,
+      random,
+    })
+    const ids = [...this.#machines.keys()]
+    let next = 0
+    const anyStore = (): string => ids[next++ % ids.length] ?? 's1'
+    const router = createRouter({ clock: systemClock, random, transport, anyStore, close: () => transport.close() })
+    this.#routers.push(router)
+    return router
   }
 
   /** Starts a cluster, waits until every shard has a leader, runs `test`, and shuts the cluster down. */
@@ -132,6 +137,7 @@ export class TestCluster {
   async #close(): Promise<void> {
     for (const load of this.#loads) load.cancel()
     await this.client.close()
+    for (const router of this.#routers.slice(1)) await router.close()
     for (const id of this.#machines.keys()) await this.stop(id)
   }
 

@@ -9,7 +9,8 @@ import { showsAllWrites } from '../../src/store/views/shared-barrier.ts'
 
 const STEPS: readonly (TransactionStep | undefined)[] = [undefined, 'prepare', 'decide', 'finish']
 /** Each command of this machine is one byte, an index into `STEPS`. */
-const MACHINE = { transactionStep: (command: Uint8Array) => STEPS[command[0] ?? 0] } as unknown as StateMachine
+const UNLOCKED = { transactionStep: (command: Uint8Array) => STEPS[command[0] ?? 0] } as unknown as StateMachine
+const MACHINE = { ...UNLOCKED, locks: {} } as unknown as StateMachine
 const CALLS = STEPS.map((_, place) => ({
   request: { kind: 'write', shard: 2, rangeEpoch: 1, command: Uint8Array.of(place) },
 })) as unknown as readonly Call[]
@@ -24,9 +25,9 @@ function holder(isDraining: boolean): BarrierHolder & { looks: number } {
   }
 }
 
-function dispositions(barrier: WriteBarrier): Record<string, string[]> {
+function dispositions(barrier: WriteBarrier, machine = MACHINE): Record<string, string[]> {
   const named = (calls: readonly Call[]): string[] => calls.map((call) => STEPS[CALLS.indexOf(call)] ?? 'plain')
-  const { proposed, waiting, refused } = barrier.partition(MACHINE, CALLS)
+  const { proposed, waiting, refused } = barrier.partition(machine, CALLS)
   return { proposed: named(proposed), waiting: named(waiting), refused: named(refused) }
 }
 
@@ -54,9 +55,20 @@ test('writes queued before a barrier pass first, so consecutive snapshots cannot
   const barrier = new WriteBarrier()
   barrier.hold(holder(false), 0, true)
   assert.equal(barrier.isBlocking, false)
-  assert.equal(dispositions(barrier).proposed?.length, CALLS.length)
+  // A prepare would undo the drain, and its decision would then wait at another store's barrier.
+  assert.deepEqual(dispositions(barrier), {
+    proposed: ['plain', 'decide', 'finish'],
+    waiting: [],
+    refused: ['prepare'],
+  })
   assert.equal(barrier.isBlocking, true)
   assert.deepEqual(dispositions(barrier).proposed, ['finish'])
+})
+
+test('a repeated finish waits at a shard without locks, because it would invalidate the view', () => {
+  const barrier = new WriteBarrier()
+  barrier.hold(holder(false), 0, false)
+  assert.deepEqual(dispositions(barrier, UNLOCKED).waiting, ['plain', 'decide', 'finish'])
 })
 
 test('a view must include all committed entries, which followers may already have served', () => {

@@ -1,8 +1,11 @@
 /**
  * Encodes the requests and replies of cross-shard snapshots; see `view-requests.ts`.
  *
- *   request drain      [[shard, range epoch, ...]]
- *   request pin        [[shard, range epoch, ...], start, end or null, restMs, is a backup?, token name?]
+ *   request admit-barrier  [[shard, range epoch, ...]]
+ *   request await-barrier  [shard]
+ *   request drain      [[shard, range epoch, ...], round?]
+ *   request pin        [[shard, range epoch, ...], start, end or null, restMs, is a backup?, token name?, round?,
+ *                      number of further views?]
  *   request revisions  [[shard, range epoch, ...], start, end or null, linearizable]
  *   request view       [view, step]
  *   request read-view  [view, [key, ...]]
@@ -12,7 +15,8 @@
  *
  *   reply view-chunk   2 1 more   3 4 keys   7 4 raw bytes   11 8 checksum, then first, last and bytes with their
  *                      lengths
- *   reply pinned       [view, revision, [start, end or null, ...], cluster time?, [start, revision, ...]?]
+ *   reply pinned       [view, revision, [start, end or null, ...], cluster time?, [start, revision, ...]?,
+ *                      [further view, ...]?]
  *   reply view-items   2 1 more   3 items (item-codec), then 4 bytes for each: see `writeTtls`
  */
 import { LIMITS } from '../../base/index.ts'
@@ -23,6 +27,7 @@ import { itemsBytes, readItems, readTtls, TTL_BYTES, writeItems, writeTtls } fro
 import {
   CHUNK_ENCODINGS,
   type PinnedReply,
+  type RequestedShard,
   VIEW_STEPS,
   type ViewChunkReply,
   type ViewItemsReply,
@@ -31,8 +36,12 @@ import {
 
 export function viewRequestToPlain(request: ViewRequest): readonly unknown[] {
   switch (request.kind) {
-    case 'drain':
+    case 'admit-barrier':
       return [shardsToPlain(request)]
+    case 'await-barrier':
+      return [request.shard]
+    case 'drain':
+      return [shardsToPlain(request), request.round ?? null]
     case 'pin':
       return [
         shardsToPlain(request),
@@ -41,6 +50,8 @@ export function viewRequestToPlain(request: ViewRequest): readonly unknown[] {
         request.restMs,
         request.isBackup ?? null,
         request.tokenName ?? null,
+        request.round ?? null,
+        request.furtherViews ?? null,
       ]
     case 'revisions':
       return [shardsToPlain(request), request.start, request.end ?? null, request.isLinearizable]
@@ -65,14 +76,18 @@ export function viewRequestToPlain(request: ViewRequest): readonly unknown[] {
   }
 }
 
-function shardsToPlain({ shards }: ViewRequest & { kind: 'drain' | 'pin' | 'revisions' }): readonly number[] {
+function shardsToPlain({ shards }: { readonly shards: readonly RequestedShard[] }): readonly number[] {
   return shards.flatMap(({ shard, rangeEpoch }) => [shard, rangeEpoch])
 }
 
 export function readViewRequest(kind: ViewRequest['kind'], fields: FieldReader): ViewRequest {
   switch (kind) {
-    case 'drain':
+    case 'admit-barrier':
       return { kind, shards: readRequestedShards(fields) }
+    case 'await-barrier':
+      return { kind, shard: fields.count() }
+    case 'drain':
+      return { kind, shards: readRequestedShards(fields), ...fields.optional(() => ({ round: fields.count() })) }
     case 'pin':
       return {
         kind,
@@ -81,6 +96,8 @@ export function readViewRequest(kind: ViewRequest['kind'], fields: FieldReader):
         restMs: fields.count(),
         ...(fields.optional(() => fields.flag()) ? { isBackup: true } : {}),
         ...readTokenName(fields),
+        ...fields.optional(() => ({ round: fields.count() })),
+        ...fields.optional(() => ({ furtherViews: fields.count() })),
       }
     case 'revisions':
       return { kind, shards: readRequestedShards(fields), ...fields.span(), isLinearizable: fields.flag() }
@@ -117,10 +134,11 @@ function readRequestedShards(fields: FieldReader) {
   return fields.flat(2, (pair) => ({ shard: pair.count(), rangeEpoch: pair.count() }))
 }
 
-export function pinnedToPlain({ view, revision, spans, cut }: PinnedReply): readonly unknown[] {
+export function pinnedToPlain({ view, revision, spans, cut, furtherViews }: PinnedReply): readonly unknown[] {
   const plain = [view, revision, spans.flatMap(({ start, end }) => [start, end ?? null])]
   if (cut === undefined) return plain
-  return [...plain, cut.clusterMs, cut.shards.flatMap((shard) => [shard.start, shard.revision])]
+  const withCut = [...plain, cut.clusterMs, cut.shards.flatMap((shard) => [shard.start, shard.revision])]
+  return furtherViews === undefined ? withCut : [...withCut, furtherViews]
 }
 
 export function readPinned(fields: FieldReader): PinnedReply {
@@ -133,7 +151,8 @@ export function readPinned(fields: FieldReader): PinnedReply {
   const clusterMs = fields.optional(() => fields.count())
   if (clusterMs === undefined) return reply
   const shards = fields.flat(2, (pair) => ({ start: pair.bound(), revision: pair.count() }))
-  return { ...reply, cut: { clusterMs, shards } }
+  const further = fields.optional(() => ({ furtherViews: fields.flat(1, (list) => list.count()) }))
+  return { ...reply, cut: { clusterMs, shards }, ...further }
 }
 
 export function viewChunkBytes({ first, last, bytes }: ViewChunkReply): number {

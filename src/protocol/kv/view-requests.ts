@@ -3,10 +3,11 @@ import type { KeySpan, Position } from '../watch/positions.ts'
 import type { Item } from './item.ts'
 
 /**
- * The protocol of cross-shard snapshots. The router sends `drain`, then `pin`, to the leaders of all shards. `pin`
- * starts a write barrier and pins a view once all earlier proposals are applied. When all stores have responded, the
- * router sends `release`. A store confirms it only if its shards kept their leader and accepted no write since the pin.
- * If all confirm, the views form one point-in-time snapshot. Older stores reject these requests without any effect.
+ * The protocol of cross-shard snapshots. The router sends `admit-barrier`, `drain` and `pin`, in turn, to the leaders
+ * of all shards. `pin` starts a write barrier and pins a view once all earlier proposals are applied. When all stores
+ * have responded, the router sends `release`. A store confirms it only if its shards kept their leader and accepted no
+ * write since the pin. If all confirm, the views form one point-in-time snapshot. Older stores reject these requests
+ * without any effect.
  */
 
 export interface RequestedShard {
@@ -15,7 +16,7 @@ export interface RequestedShard {
 }
 
 /**
- * - `release` ends the write barrier and validates the view.
+ * - `release` ends the write barrier, and validates all views of the same `pin`.
  * - `touch` keeps the view alive, and has the same reply as `pin`.
  * - `close` discards the view.
  */
@@ -33,8 +34,17 @@ export type ViewRequest =
       readonly encoding: (typeof CHUNK_ENCODINGS)[number]
       readonly isPaced: boolean
     }
-  /** Completes when these shards have no transaction in progress and little unflushed data. */
-  | { readonly kind: 'drain'; readonly shards: readonly RequestedShard[] }
+  /** Completes when these shards have little unflushed data and are due for a barrier. Blocks nothing. Added in 0.7.0. */
+  | { readonly kind: 'admit-barrier'; readonly shards: readonly RequestedShard[] }
+  /** Completes when the shard has no barrier, so that a rejected transaction can be retried. Added in 0.7.0. */
+  | { readonly kind: 'await-barrier'; readonly shard: ShardId }
+  /** Rejects new transactions until the `pin` arrives, and completes when these shards have none in progress. */
+  | {
+      readonly kind: 'drain'
+      readonly shards: readonly RequestedShard[]
+      /** Names an admitted round. Routers before 0.7.0 omit it, so their drain waits for admission itself. */
+      readonly round?: number
+    }
   /**
    * Pins the shards' part of the range, with a write barrier of at most `restMs`. It is 0 if these shards cover the
    * whole range; then there is no barrier, and `drain` and `release` are skipped.
@@ -49,6 +59,10 @@ export type ViewRequest =
       readonly isBackup?: true
       /** The access token whose share of the store's limits is charged. Stores up to 0.4.0 ignore it. */
       readonly tokenName?: string | undefined
+      /** The round of the `drain` that this pin ends. Added in 0.7.0. */
+      readonly round?: number
+      /** Asks for more views of the same state, one for each further caller. Stores before 0.7.0 ignore it. */
+      readonly furtherViews?: number
     }
   /**
    * Returns a `pinned` reply without a view, and keeps the shards' change history. Unless `isLinearizable` is set, the
@@ -113,6 +127,8 @@ export interface PinnedReply {
     /** The first key and the revision of each shard, in no order. */
     readonly shards: readonly Position[]
   }
+  /** As many of the further views as the store's limits allow. Each is closed and discarded on its own. */
+  readonly furtherViews?: readonly number[]
 }
 
 /** The requested keys that exist in the view. `expiresInSeconds` is relative to the time of the snapshot. */

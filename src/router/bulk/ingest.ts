@@ -9,7 +9,7 @@ import { type ErrorValue, FlotillaError } from '../../protocol/index.ts'
 import { deadlineOf, until } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import { contains, scatter } from '../scatter.ts'
-import { send } from '../snapshot/take-snapshot.ts'
+import { send } from '../snapshot/leader-requests.ts'
 import type { CallOptions, Router } from '../types.ts'
 import { writeResults } from '../write-shapes.ts'
 

@@ -7,7 +7,6 @@ import {
   FlotillaError,
   type Found,
   type Item,
-  isFromOlderStore,
   type KeySpan,
   memoryExhausted,
   type PinnedReply,
@@ -20,8 +19,8 @@ import { deadlineOf } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import type { CallOptions, ChunkRequest, ChunkResponse, ScanResponse, Snapshot, SnapshotScan } from '../types.ts'
 import { responseTooLarge } from '../write-shapes.ts'
+import { closeParts, isUnsupported, type SnapshotPart, send } from './leader-requests.ts'
 import { encodeSnapshotId } from './snapshot-id.ts'
-import { closeParts, type SnapshotPart, send } from './take-snapshot.ts'
 
 /**
  * Reads a cross-shard snapshot from the stores that hold its views. Stores release idle views, so reading one view also
@@ -298,10 +297,6 @@ export function touch(context: RoutingContext, store: StoreId, view: number, tim
 
 export function isPinned(reply: Reply | string): reply is PinnedReply {
   return typeof reply !== 'string' && reply.kind === 'pinned'
-}
-
-function isUnsupported(reply: Reply | string): boolean {
-  return typeof reply !== 'string' && reply.kind === 'error' && isFromOlderStore(reply.error)
 }
 
 function otherKeys(): FlotillaError {

@@ -2,9 +2,11 @@ import { errorValue, FlotillaError, type KeySpan } from '../../protocol/index.ts
 import { deadlineOf } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import type { CallOptions, Snapshot, SnapshotCallOptions } from '../types.ts'
+import type { BarrierRounds } from './barrier-rounds.ts'
+import { closeParts, type SnapshotPart } from './leader-requests.ts'
 import { isPinned, PinnedSnapshot, touch } from './pinned-snapshot.ts'
 import { decodeSnapshotId, type ViewName } from './snapshot-id.ts'
-import { closeParts, type SnapshotPart, takeSnapshot } from './take-snapshot.ts'
+import { takeSnapshot } from './take-snapshot.ts'
 
 /** Takes snapshots, and opens existing ones by id. */
 
@@ -14,16 +16,18 @@ const ATTEMPT_MS = 2_000
 
 export class Snapshots {
   readonly #context: RoutingContext
+  readonly #rounds: BarrierRounds
   readonly #known = new Map<string, PinnedSnapshot>()
 
-  constructor(context: RoutingContext) {
+  constructor(context: RoutingContext, rounds: BarrierRounds) {
     this.#context = context
+    this.#rounds = rounds
   }
 
   async take(range: KeySpan, options: SnapshotCallOptions): Promise<Snapshot> {
     if (range.end !== undefined && range.start >= range.end)
       throw new FlotillaError(errorValue('INVALID_ARGUMENT', 'the range must not be empty'))
-    const parts = await takeSnapshot(this.#context, range, options)
+    const parts = await takeSnapshot(this.#context, this.#rounds, range, options)
     return this.#touch(new PinnedSnapshot(this.#context, parts))
   }
 

@@ -64,6 +64,8 @@ export type AttemptResult =
    * A transient failure, such as a lock on `key`. `isMistimed` means that only the router's time estimate was wrong.
    */
   | { readonly kind: 'again'; readonly reason: string; readonly isMistimed: boolean; readonly key: Key | undefined }
+  /** The shard accepts no new locks at present, usually because of a snapshot's barrier. */
+  | { readonly kind: 'barred'; readonly reason: string; readonly shard: Shard }
 
 interface Prepared {
   readonly name: ParticipantId
@@ -303,7 +305,7 @@ export class Attempt {
         resolveConflict(result)
         return new AttemptAborted(retryResult('other transactions have locked its keys', result.key))
       case 'locks-full':
-        return new AttemptAborted(retryResult(`shard ${shard.id} is not accepting new locks`))
+        return new AttemptAborted({ kind: 'barred', reason: `shard ${shard.id} is not accepting new locks`, shard })
       case 'late':
         if (this.#shared.retry?.corrected(result.clockMs) === undefined) time.observe(result.clockMs)
         return new AttemptAborted({ ...retryResult(TIMED_OUT), isMistimed: true })

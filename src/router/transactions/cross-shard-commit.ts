@@ -1,8 +1,9 @@
 /** Commits a cross-shard transaction, retrying two-phase commit with backoff after lock conflicts. */
+import type { Shard } from '../../../shard-map/index.ts'
 import { LIMITS, present } from '../../base/index.ts'
 import type { KvOperationResult } from '../../machine/index.ts'
 import { errorValue, FlotillaError } from '../../protocol/index.ts'
-import { unlessLate } from '../route.ts'
+import { route, unlessLate, until } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import { rejectionOf } from '../write-shapes.ts'
 import { Attempt, type AttemptResult, type Shared } from './attempt.ts'
@@ -17,6 +18,8 @@ const PAUSE_MS = 10
 const PAUSE_MS_MAX = 320
 /** One rejection is enough to learn cluster time, unless the router's clock jumps. */
 const MISTIMED_MAX = 3
+/** The share of the remaining time for which an attempt waits for a barrier. */
+const BARRIER_WAIT_SHARE = 1 / 2
 
 export interface CrossShardCommit extends Shared {
   /** Whether to wait for `finish`, which assigns the revisions in the other shards. */
@@ -39,8 +42,9 @@ export async function commitCrossShard(context: RoutingContext, commit: CrossSha
   if (excess !== undefined) throw new FlotillaError(errorValue('BATCH_TOO_LARGE', excess))
   const ticket = new HotKeyTicket(context)
   let mistimed = 0
+  let barred = 0
   for (let attempts = 1; ; attempts++) {
-    if (attempts > 1) partitions = partitionTransaction(commit.transaction, context.view)
+    if (attempts + barred > 1) partitions = partitionTransaction(commit.transaction, context.view)
     const outdated = await ticket.waitForTurn(commit.transaction, commit.options, commit.deadlineMs)
     const isOrdered = attempts > ORDERED_FROM
     // An ordered attempt also locks the primary's keys, and only `finish` releases them.
@@ -63,19 +67,64 @@ export async function commitCrossShard(context: RoutingContext, commit: CrossSha
         if (results !== undefined) return { results, isDeduplicated: true }
         throw rejectionOf(inRequest(result.result, commit), result.shard)
       }
+      case 'barred':
+        // A barrier is no conflict, so it neither lengthens the backoff nor makes the next attempt lock in order.
+        if (await awaitBarrier(context, commit, result.shard, ++barred)) attempts--
+        else return await giveUp(commit, ticket, attempts + barred - 1, result.reason)
+        break
       default:
         if (result.isMistimed && mistimed++ < MISTIMED_MAX) attempts--
-        else if (!(await pauseAfter(context, commit, attempts))) {
-          ticket.release()
-          // An earlier request with the same idempotency key may have committed before the keys were locked.
-          const results = await commit.findStoredResults()
-          if (results !== undefined) return { results, isDeduplicated: true }
-          throw new FlotillaError(
-            errorValue('TRANSACTION_CONFLICT', `nothing was written after ${attempts} attempts: ${result.reason}`),
-          )
-        }
+        else if (!(await pauseAfter(context, commit, attempts)))
+          return await giveUp(commit, ticket, attempts + barred, result.reason)
     }
   }
+}
+
+async function giveUp(
+  commit: CrossShardCommit,
+  ticket: HotKeyTicket,
+  attempts: number,
+  reason: string,
+): Promise<CrossShardResult> {
+  ticket.release()
+  // An earlier request with the same idempotency key may have committed before the keys were locked.
+  const results = await commit.findStoredResults()
+  if (results !== undefined) return { results, isDeduplicated: true }
+  throw new FlotillaError(
+    errorValue('TRANSACTION_CONFLICT', `nothing was written after ${attempts} attempts: ${reason}`),
+  )
+}
+
+/**
+ * Waits until the shard has lifted its barrier, so that the next attempt starts with the gap between two snapshots. The
+ * attempt holds no locks meanwhile. Returns false if no attempt or time is left.
+ */
+async function awaitBarrier(
+  context: RoutingContext,
+  commit: CrossShardCommit,
+  { start }: Shard,
+  rejections: number,
+): Promise<boolean> {
+  const { clock, view } = context
+  const startedMs = clock.nowMs()
+  const target = {
+    shard: () => view.locate(start),
+    request: ({ id }: Shard) => ({ kind: 'await-barrier', shard: id }) as const,
+    isRead: true,
+    anyReplica: false,
+  }
+  const untilMs = startedMs + BARRIER_WAIT_SHARE * (commit.deadlineMs - startedMs)
+  const hasWaited = await route(context, target, until(context, commit.options, untilMs)).then(
+    () => true,
+    (error: unknown) => {
+      // A store before 0.7.0 rejects the request. The next attempt reports any other failure.
+      if (error instanceof FlotillaError) return false
+      throw error
+    },
+  )
+  if (hasWaited && rejections === 1) return true
+  // The lock table may be full instead, so repeated rejections back off.
+  return await pauseAfter(context, commit, rejections, clock.nowMs() - startedMs)
 }
 
 /** Marks the key that caused a conflict as contended. */
@@ -116,9 +165,10 @@ async function pauseAfter(
   { clock, random, backoffs }: RoutingContext,
   { deadlineMs, options }: CrossShardCommit,
   attempts: number,
+  waitedMs = 0,
 ): Promise<boolean> {
   const bound = Math.min(PAUSE_MS_MAX, PAUSE_MS * 2 ** attempts)
-  const pauseMs = 1 + random.below(bound)
+  const pauseMs = 1 + Math.max(0, random.below(bound) - waitedMs)
   if (attempts >= ATTEMPTS_MAX || options.signal?.aborted === true || clock.nowMs() + pauseMs >= deadlineMs)
     return false
   return await backoffs.pause(pauseMs)

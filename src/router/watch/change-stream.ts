@@ -18,7 +18,9 @@ import {
   raiseWithin,
 } from '../../protocol/index.ts'
 import type { RoutingContext } from '../routing-context.ts'
-import { closeParts, fetchRevisions, takeSnapshot } from '../snapshot/take-snapshot.ts'
+import type { BarrierRounds } from '../snapshot/barrier-rounds.ts'
+import { closeParts } from '../snapshot/leader-requests.ts'
+import { fetchRevisions, takeSnapshot } from '../snapshot/take-snapshot.ts'
 import type { CallOptions, ChangesPage, PositionConsistency, StreamPosition } from '../types.ts'
 import { partsOf, positionsReach } from './compare-tokens.ts'
 import { pollChanges } from './poll-changes.ts'
@@ -32,6 +34,7 @@ const PAGE_MS = 1_000
 
 export async function fetchPosition(
   context: RoutingContext,
+  rounds: BarrierRounds,
   range: KeySpan,
   consistency: PositionConsistency,
   options: CallOptions,
@@ -39,7 +42,10 @@ export async function fetchPosition(
   // This also starts the history, and finds the leaders before a snapshot delays any write.
   let parts = await fetchRevisions(context, range, consistency === 'linearizable', options)
   if (consistency === 'snapshot') {
-    parts = await takeSnapshot(context, range, { ...options, isBackup: range.start === '' && range.end === undefined })
+    parts = await takeSnapshot(context, rounds, range, {
+      ...options,
+      isBackup: range.start === '' && range.end === undefined,
+    })
     closeParts(context, parts)
   }
   const cuts = parts.map(({ pinned }) => present(pinned.cut, 'the revisions of a store with cluster format 9'))

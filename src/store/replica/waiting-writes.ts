@@ -27,6 +27,11 @@ export class WaitingWrites {
     return this.#queued.length > 0
   }
 
+  /** Whether a write that is proposed and not yet applied passes the test. */
+  hasProposed(test: (call: Call) => boolean): boolean {
+    return this.#proposed.some(({ call }, position) => position >= this.#head && test(call))
+  }
+
   enqueue(call: Call): void {
     this.#queued.push(call)
   }

@@ -22,34 +22,35 @@ export interface Dispositions {
 
 export class WriteBarrier {
   readonly #holders = new Set<BarrierHolder>()
+  /** The number of holders that do not only drain. */
+  #blockers = 0
   #blockingSinceMs: number | undefined
   /** Writes queued before the barrier was raised pass first, so that consecutive barriers cannot starve them. */
   #admitsQueued = false
-  /** Whether the barrier has rejected a prepare. */
-  hasRefused = false
+  /** When the first holder arrived. */
+  raisedMs = 0
+  /** Whether the barrier has delayed or rejected a write. */
+  hasDelayed = false
+  /** The coordinators of rejected transactions, which get their response when the barrier is lifted. */
+  readonly awaiting: Call[] = []
 
   hold(holder: BarrierHolder, nowMs: number, hasQueued: boolean): void {
+    if (this.#holders.size === 0) this.raisedMs = nowMs
     this.#holders.add(holder)
-    if (holder.isDraining || this.#blockingSinceMs !== undefined) return
+    if (holder.isDraining || ++this.#blockers > 1) return
     this.#blockingSinceMs = nowMs
     this.#admitsQueued = hasQueued
   }
 
   /** Returns whether any holders remain. */
   release(holder: BarrierHolder): boolean {
-    this.#holders.delete(holder)
-    if (this.#isDraining) this.#blockingSinceMs = undefined
+    if (this.#holders.delete(holder) && !holder.isDraining && --this.#blockers === 0) this.#blockingSinceMs = undefined
     return this.#holders.size > 0
   }
 
   /** When the barrier started blocking writes; undefined while it only drains. */
   get blockingSinceMs(): number | undefined {
     return this.#blockingSinceMs
-  }
-
-  get #isDraining(): boolean {
-    for (const { isDraining } of this.#holders) if (!isDraining) return false
-    return true
   }
 
   /** Whether the writes queued before the barrier have passed. */
@@ -64,31 +65,28 @@ export class WriteBarrier {
 
   /** Decides which queued writes are proposed, kept waiting or rejected. */
   partition(machine: StateMachine, calls: readonly Call[]): Dispositions {
-    const isFirst = this.#admitsQueued
+    const isDraining = this.#admitsQueued || this.#blockers === 0
     this.#admitsQueued = false
-    if (isFirst) return { proposed: calls, waiting: [], refused: [] }
-    const isDraining = this.#isDraining
+    const hasLocks = hasOpenTransactions(machine)
     const dispositions = { proposed: [] as Call[], waiting: [] as Call[], refused: [] as Call[] }
-    for (const call of calls) {
-      const { request } = call
-      const step = request.kind === 'write' ? machine.transactionStep?.(request.command) : undefined
-      dispositions[dispositionOf(step, isDraining)].push(call)
-    }
-    this.hasRefused ||= dispositions.refused.length > 0
+    for (const call of calls) dispositions[dispositionOf(stepOf(machine, call), isDraining, hasLocks)].push(call)
+    this.hasDelayed ||= dispositions.proposed.length < calls.length
     return dispositions
   }
 }
 
+export function stepOf(machine: StateMachine, { request }: Call): TransactionStep | undefined {
+  return request.kind === 'write' ? machine.transactionStep?.(request.command) : undefined
+}
+
 /**
- * A snapshot must not contain part of a transaction, so a shard is pinned only while it has no locks. Intents may be
- * resolved at any time, and transaction records may be written while draining. A prepare is rejected rather than
- * queued, because its transaction may hold locks on other shards.
- *
- * This function and `hasOpenTransactions` are the only coupling between snapshots and transactions.
+ * A snapshot must not contain part of a transaction, so a shard is pinned only while it has no locks. Transaction
+ * records may be written while draining. A prepare is rejected rather than queued, because its transaction may hold
+ * locks on other shards. Intents may be resolved while there are any; a repeated `finish` would only invalidate the view.
  */
-function dispositionOf(step: TransactionStep | undefined, isDraining: boolean): keyof Dispositions {
+function dispositionOf(step: TransactionStep | undefined, isDraining: boolean, hasLocks: boolean): keyof Dispositions {
   if (step === 'prepare') return 'refused'
-  return isDraining || step === 'finish' ? 'proposed' : 'waiting'
+  return isDraining || (step === 'finish' && hasLocks) ? 'proposed' : 'waiting'
 }
 
 /** See `dispositionOf`. */

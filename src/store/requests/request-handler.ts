@@ -115,6 +115,7 @@ export class RequestHandler {
       case 'changes':
         this.#changes(call, request)
         return
+      case 'admit-barrier':
       case 'drain':
       case 'pin':
       case 'revisions':
@@ -163,6 +164,7 @@ export class RequestHandler {
         return
       default:
         if ('view' in request) this.#store.views.handle(call, request)
+        else if (request.kind === 'await-barrier') this.#awaitBarrier(call, request.shard)
         else this.#clusterRequest(call, request)
     }
   }
@@ -338,16 +340,23 @@ export class RequestHandler {
   }
 
   /** A drain or pin starts on all requested shards or on none. */
-  #snapshot(call: Call, request: Extract<ViewRequest, { kind: 'drain' | 'pin' | 'revisions' }>): void {
+  #snapshot(call: Call, request: Extract<ViewRequest, { shards: unknown }>): void {
     const replicas: Replica[] = []
     for (const { shard, rangeEpoch } of request.shards) {
       const replica = this.#dataReplica(call, shard)
       if (replica === undefined || !this.#serves(call, replica, rangeEpoch)) return
       replicas.push(replica)
     }
-    if (request.kind === 'drain') this.#store.views.drain(call, replicas)
+    if (request.kind === 'admit-barrier') this.#store.views.admit(call, replicas)
+    else if (request.kind === 'drain') this.#store.views.drain(call, replicas, request.round)
     else if (request.kind === 'revisions') this.#store.views.revisions(call, replicas, request)
     else this.#store.views.pin(call, replicas, request)
+  }
+
+  #awaitBarrier(call: Call, shard: number): void {
+    const replica = this.#leading(call, shard)
+    if (replica?.barrier !== undefined) replica.barrier.awaiting.push(call)
+    else if (replica !== undefined) call.respond({ kind: 'done' })
   }
 
   /** Rejects a command that this store or an older one cannot apply. In the log, it would stop their replicas. */

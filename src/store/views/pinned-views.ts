@@ -4,6 +4,7 @@ import {
   errorValue,
   type Item,
   type KeySpan,
+  type PinnedReply,
   type Reply,
   storedBytesOf,
   type ViewRequest,
@@ -24,9 +25,10 @@ import type { BulkService } from '../snapshots/bulk-service.ts'
 import { scanCost } from '../turn/read-scheduler.ts'
 import type { StoreContext } from '../turn/store-context.ts'
 import type { ViewPlan } from '../upkeep/view-space.ts'
+import { BarrierPacer } from './barrier-pacer.ts'
 import { revisionsOf, serveRevisions } from './shard-revisions.ts'
 import { isBarrierTooOld, isUnchanged, type Mark, markOf, SharedBarrier, showsAllWrites } from './shared-barrier.ts'
-import { exceededLimit, UNCHARGED_VIEWS, type ViewUsage } from './view-limits.ts'
+import { exceededLimit, furtherUsage, UNCHARGED_VIEWS, type ViewUsage } from './view-limits.ts'
 
 /**
  * Pins, serves and releases this store's views for point-in-time snapshots; see docs/internals/snapshots.md.
@@ -34,6 +36,8 @@ import { exceededLimit, UNCHARGED_VIEWS, type ViewUsage } from './view-limits.ts
  * The views of several stores are consistent because no shard accepts a write between its pin and its release, and
  * every release follows every pin. On release, a store verifies that its log has not grown and that it still leads in
  * the same term, so no other leader accepted a write either.
+ *
+ * One pin can serve several callers. Each gets a view of its own, so that closing or discarding it affects no other.
  *
  * A view stays on this store until it is closed or expires, even if its shard splits, merges or moves. It also
  * ends if the store needs the disk space that it holds; see `upkeep/view-space.ts`.
@@ -45,27 +49,36 @@ const MEMORY_BYTES_ENOUGH = 1024 * 1024
 const CHARGED_BYTES_ENOUGH = 128 * 1024
 /** The router sends the release as soon as all stores have pinned their views. */
 const UNRELEASED_MS_MAX = 5_000
-/** A transaction takes a few milliseconds. */
-const DRAIN_MS = 100
-/** The gap left for transactions between two snapshots. One takes about ten milliseconds. */
-const TURN_MS = 50
-/** Gaps are left for this long after a transaction was rejected, so that the gaps of all stores coincide. */
-const TURNS_AFTER_MS = 1_000
+/** A snapshot that is still not admitted is rejected at this share of its timeout, so that its router learns why. */
+const ADMISSION_SHARE = 0.9
 /** The number of release reasons kept for late readers. */
 const REASONS_MAX = 32
 
-interface View extends ViewUsage, ReturnType<typeof revisionsOf> {
-  readonly id: number
-  readonly data: PinnedData
+type PinRequest = ViewRequest & { readonly kind: 'pin' }
+
+/** The views that one request has pinned, which are validated together. */
+interface Pin {
+  readonly views: Set<View>
   readonly marks: readonly Mark[]
-  readonly takenMs: number
-  /** The upper bound of cluster time at the pin, from which remaining TTLs are computed. */
-  readonly clusterMs: number
   /** The write barrier; undefined once lifted. */
   barrier: SharedBarrier | undefined
   isSound: boolean
+}
+
+interface View extends ViewUsage, ReturnType<typeof revisionsOf> {
+  readonly id: number
+  readonly pin: Pin
+  readonly data: PinnedData
+  readonly takenMs: number
+  /** The upper bound of cluster time at the pin, from which remaining TTLs are computed. */
+  readonly clusterMs: number
+  /** The views of a pin share their overlay, so only one of them is charged for it. */
+  overlayBytes: number
   usedMs: number
 }
+
+/** The round of a drain or, from a router before 0.7.0, its address. */
+type DrainOwner = number | string | undefined
 
 interface ViewsOptions {
   readonly store: Pick<StoreContext, 'id' | 'loop' | 'formats'>
@@ -82,18 +95,18 @@ interface ViewsOptions {
 export class PinnedViews {
   readonly #options: ViewsOptions
   readonly #views = new Map<number, View>()
-  /** The barriers of pending pins, with their usage, and of drains. */
-  readonly #barriers = new Map<SharedBarrier, ViewUsage | undefined>()
+  readonly #pins = new Set<Pin>()
+  /** The barriers of pending pins, with the usage of their views. */
+  readonly #pending = new Map<SharedBarrier, readonly ViewUsage[]>()
+  readonly #drains = new Map<SharedBarrier, DrainOwner>()
+  readonly #pacer: BarrierPacer
   readonly #reasons = new Map<number, string>()
-  /** When a barrier was last lifted. */
-  #barrierLiftedMs = 0
-  /** When a barrier last rejected a transaction. */
-  #refusedMs = Number.NEGATIVE_INFINITY
   #hurriesBackups = false
   #isClosed = false
 
   constructor(options: ViewsOptions) {
     this.#options = options
+    this.#pacer = new BarrierPacer(options.clock)
   }
 
   get size(): number {
@@ -104,51 +117,63 @@ export class PinnedViews {
   list(): { readonly spans: readonly KeySpan[]; readonly ageMs: number; readonly idleMs: number }[] {
     const nowMs = this.#options.clock.nowMs()
     return [...this.#views.values()]
-      .filter(({ isSound }) => isSound)
+      .filter(({ pin }) => pin.isSound)
       .map(({ spans, takenMs, usedMs }) => ({ spans, ageMs: nowMs - takenMs, idleMs: nowMs - usedMs }))
   }
 
   get #isOverBudget(): boolean {
-    return this.#views.size >= UNCHARGED_VIEWS
+    return this.#pins.size >= UNCHARGED_VIEWS
   }
 
-  #usageOf({ tokenName, isBackup }: ViewRequest & { readonly kind: 'pin' }): ViewUsage {
+  #usageOf({ tokenName, isBackup }: PinRequest): ViewUsage {
     return { tokenName, isBackup: isBackup === true, overlayBytes: this.#options.data.overlayBytes }
   }
 
-  /** Responds once these shards can reach a write barrier quickly. */
-  drain(call: Call, replicas: readonly Replica[]): void {
-    const { data, flush } = this.#options
-    const waitForTransactions = (): void => {
-      const hasNone = replicas.every(({ machine }) => machine.transactionStep === undefined)
-      if (hasNone) call.respond({ kind: 'done' })
-      else this.#afterTransactions(call, replicas)
+  /** Responds once these shards are due for a barrier; see `barrier-pacer.ts`. */
+  admit(call: Call, replicas: readonly Replica[]): void {
+    this.#whenAdmitted(call, replicas, () => call.respond({ kind: 'done' }))
+  }
+
+  /** Responds once these shards can reach a write barrier quickly, and keeps rejecting transactions until the pin. */
+  drain(call: Call, replicas: readonly Replica[], round: number | undefined): void {
+    const begin = (): void => {
+      if (replicas.every(({ machine }) => machine.transactionStep === undefined)) {
+        call.respond({ kind: 'done' })
+        return
+      }
+      const limitMs = this.#pacer.drainLimitMs(replicas)
+      const barrier = this.#setBarrier(call, replicas, limitMs, true, () => call.respond({ kind: 'done' }))
+      this.#drains.set(barrier, round ?? call.caller)
     }
+    if (round === undefined) this.#whenAdmitted(call, replicas, begin)
+    else begin()
+  }
+
+  /** Flushes a large overlay, and then waits for the pacer. Either `admitted` or a rejection responds to the call. */
+  #whenAdmitted(call: Call, replicas: readonly Replica[], admitted: () => void): void {
+    const { clock, data, flush } = this.#options
+    let isWaiting = true
+    const end = (rejection: string | undefined): void => {
+      if (!isWaiting) return
+      isWaiting = false
+      timer.cancel()
+      if (rejection === undefined) admitted()
+      else respondWithError(call, notReady(replicas[0]?.group ?? 0, rejection))
+    }
+    const timer = clock.after(ADMISSION_SHARE * (call.deadlineMs - call.arrivedMs), () =>
+      end('the store is busy with writes and other snapshots'),
+    )
+    const pace = (): void =>
+      this.#pacer.admit(replicas, () => end(this.#isClosed ? 'the store is being stopped' : undefined))
     if (data.overlayBytes < (this.#isOverBudget ? CHARGED_BYTES_ENOUGH : MEMORY_BYTES_ENOUGH)) {
-      waitForTransactions()
+      pace()
       return
     }
-    flush().then(waitForTransactions, (error: unknown) => {
-      respondWithError(
-        call,
-        notReady(replicas[0]?.group ?? 0, `what is applied could not be made durable: ${String(error)}`),
-      )
+    flush().then(pace, (error: unknown) => {
+      end(`what is applied could not be made durable: ${String(error)}`)
       // A disk failure stops the store anyway. Other errors are bugs.
       if (!(error instanceof DataStoreError)) throw error
     })
-  }
-
-  #afterTransactions(call: Call, replicas: readonly Replica[]): void {
-    const { clock } = this.#options
-    const begin = (): void => {
-      if (this.#isClosed) respondWithError(call, notReady(replicas[0]?.group ?? 0, 'the store is being stopped'))
-      // Keep blocking new transactions briefly, normally until the pin arrives.
-      else this.#setBarrier(call, replicas, DRAIN_MS, undefined, () => call.respond({ kind: 'done' }))
-    }
-    const nowMs = clock.nowMs()
-    const turnMs = this.#barrierLiftedMs + TURN_MS - nowMs
-    if (turnMs > 0 && nowMs - this.#refusedMs < TURNS_AFTER_MS) clock.after(turnMs, begin)
-    else begin()
   }
 
   revisions(call: Call, replicas: readonly Replica[], request: ViewRequest & { readonly kind: 'revisions' }): void {
@@ -156,11 +181,22 @@ export class PinnedViews {
   }
 
   /** Each replica must lead a serving shard. */
-  pin(call: Call, replicas: readonly Replica[], request: ViewRequest & { readonly kind: 'pin' }): void {
+  pin(call: Call, replicas: readonly Replica[], request: PinRequest): void {
+    this.#pin(call, replicas, request)
+    if (request.restMs === 0) return
+    // The pin's own barrier has taken over. Other rounds keep their drains, or their pins would meet new transactions.
+    for (const [drain, owner] of this.#drains) {
+      if (owner !== (request.round ?? call.caller) || !drain.isSettled) continue
+      drain.end()
+      this.#drains.delete(drain)
+    }
+  }
+
+  #pin(call: Call, replicas: readonly Replica[], request: PinRequest): void {
     const { store, memory } = this.#options
     const usage = this.#usageOf(request)
-    const pending = [...this.#barriers.values()].filter((pin) => pin !== undefined)
-    const exceeded = exceededLimit(usage, [...this.#views.values()], pending, memory.limitBytes)
+    const [views, pending] = [[...this.#views.values()], [...this.#pending.values()].flat()]
+    const exceeded = exceededLimit(usage, views, pending, memory.limitBytes)
     if (exceeded !== undefined) {
       const hint = 'Close some snapshots, or wait until idle ones expire.'
       respondWithError(call, errorValue('OVERLOADED', `${exceeded} on store ${store.id}`, { hint }))
@@ -174,25 +210,28 @@ export class PinnedViews {
       respondWithError(call, notReady(replicas[0]?.group ?? 0, 'another snapshot is being taken'))
       return
     }
-    this.#setBarrier(call, replicas, request.restMs, usage, (barrier) => {
-      this.#endDrains()
+    const further = furtherUsage(usage, request.furtherViews ?? 0, views, pending, memory.limitBytes)
+    const barrier = this.#setBarrier(call, replicas, Math.min(request.restMs, LIMITS.restMsMax), false, () => {
+      this.#pending.delete(barrier)
       const view = this.#take(replicas, request, barrier)
-      call.respond(pinnedReply(view))
+      const furtherViews = further.map(() => this.#addView({ ...view, overlayBytes: 0 }, request).id)
+      call.respond(furtherViews.length === 0 ? pinnedReply(view) : { ...pinnedReply(view), furtherViews })
     })
+    this.#pending.set(barrier, [usage, ...further])
   }
 
   /**
    * Pins without a barrier, because this store leads the whole range. Leadership is confirmed afterwards, which proves
    * that no other leader had accepted writes.
    */
-  #pinWithoutBarrier(call: Call, replicas: readonly Replica[], request: ViewRequest & { readonly kind: 'pin' }): void {
+  #pinWithoutBarrier(call: Call, replicas: readonly Replica[], request: PinRequest): void {
     const unready = replicas.find((replica) => !showsAllWrites(replica))
     if (unready !== undefined) {
       respondWithError(call, notReady(unready.group, `shard ${unready.group} has not applied all committed writes`))
       return
     }
     if (this.#isOverBudget && this.#options.data.overlayBytes >= CHARGED_BYTES_ENOUGH) {
-      // The router's next attempt starts with `drain`, which flushes.
+      // The router's next attempt starts with admission, which flushes.
       respondWithError(call, notReady(replicas[0]?.group ?? 0, 'the store must flush before it takes another snapshot'))
       return
     }
@@ -203,78 +242,61 @@ export class PinnedViews {
     })
   }
 
-  /** Sets a barrier for a pin or, without one, a drain. Either `settled` or the timeout responds to the call. */
+  /** Either `settled`, in a later turn, or the timeout responds to the call. */
   #setBarrier(
     call: Call,
     replicas: readonly Replica[],
-    restMs: number,
-    pin: ViewUsage | undefined,
-    settled: (barrier: SharedBarrier) => void,
-  ): void {
+    limitMs: number,
+    isDraining: boolean,
+    settled: () => void,
+  ): SharedBarrier {
     const { clock, store } = this.#options
-    const isDraining = pin === undefined
     const shared: SharedBarrier = new SharedBarrier({
       replicas,
       clock,
       wake: (replica) => store.loop.wake(replica),
-      restMs,
+      limitMs,
       isDraining,
-      settled: () => {
-        if (!isDraining) this.#barriers.delete(shared)
-        settled(shared)
-      },
-      onLifted: (hasRefused) => {
-        this.#barrierLiftedMs = clock.nowMs()
-        if (hasRefused) this.#refusedMs = this.#barrierLiftedMs
-      },
+      settled,
+      onLifted: (replica, barrier) => this.#pacer.lifted(replica, barrier),
       over: (unsettled) => {
-        if (!this.#barriers.delete(shared) || unsettled === undefined) return
+        this.#drains.delete(shared)
+        this.#pending.delete(shared)
+        if (unsettled === undefined) return
         const description = isDraining
           ? 'has unfinished transactions'
           : 'did not reach the write barrier: its writes are slow'
         respondWithError(call, notReady(unsettled.group, `shard ${unsettled.group} ${description}`))
       },
     })
-    this.#barriers.set(shared, pin)
+    return shared
   }
 
-  /** Ends completed drains. A concurrent snapshot that relied on one at worst waits for a transaction. */
-  #endDrains(): void {
-    for (const barrier of this.#barriers.keys()) {
-      if (!barrier.isDraining || !barrier.isSettled) continue
-      barrier.end()
-      this.#barriers.delete(barrier)
-    }
-  }
-
-  #take(
-    replicas: readonly Replica[],
-    request: ViewRequest & { readonly kind: 'pin' },
-    barrier: SharedBarrier | undefined,
-  ): View {
-    const { clock, time, random, data } = this.#options
+  #take(replicas: readonly Replica[], request: PinRequest, barrier: SharedBarrier | undefined): View {
+    const { clock, time } = this.#options
     const nowMs = clock.nowMs()
-    const { start, end } = request
-    const revisions = revisionsOf(replicas, { start, end }, time)
-    const usage = this.#usageOf(request)
+    const revisions = revisionsOf(replicas, request, time)
+    const pin: Pin = { views: new Set(), marks: replicas.map(markOf), barrier, isSound: false }
+    this.#pins.add(pin)
+    const times = { takenMs: nowMs, usedMs: nowMs, clusterMs: revisions.cut.clusterMs }
+    return this.#addView({ pin, ...revisions, ...this.#usageOf(request), ...times }, request)
+  }
+
+  /** Must be called in the turn of the pin. */
+  #addView(fields: Omit<View, 'id' | 'data'>, { start, end }: KeySpan): View {
+    const { random, data } = this.#options
     const view: View = {
+      ...fields,
       // Random, so that ids are not reused after a restart.
       id: random.below(2 ** 22) * 2 ** 31 + random.below(2 ** 31),
-      data: data.pin({ start, end }, revisions.spans, holderOf(usage)),
-      ...revisions,
-      marks: replicas.map(markOf),
-      takenMs: nowMs,
-      ...usage,
-      clusterMs: revisions.cut.clusterMs,
-      barrier,
-      isSound: false,
-      usedMs: nowMs,
+      data: data.pin({ start, end }, fields.spans, holderOf(fields)),
     }
+    view.pin.views.add(view)
     this.#views.set(view.id, view)
     return view
   }
 
-  handle(call: Call, request: Exclude<ViewRequest, { readonly kind: 'drain' | 'pin' | 'revisions' }>): void {
+  handle(call: Call, request: Extract<ViewRequest, { readonly view: number }>): void {
     const view = this.#views.get(request.view)
     if (request.kind === 'view' && request.step === 'close') {
       if (view !== undefined) this.#forceRelease(view, 'its reader has closed it')
@@ -288,7 +310,7 @@ export class PinnedViews {
     }
     view.usedMs = this.#options.clock.nowMs()
     if (request.kind === 'view' && request.step === 'release') this.#release(call, view)
-    else if (!view.isSound)
+    else if (!view.pin.isSound)
       respondWithError(call, snapshotLost(this.#options.store.id, 'its creation was not completed'))
     else if (request.kind === 'view') call.respond(pinnedReply(view))
     else if (request.kind === 'export-view') this.#export(call, view, request)
@@ -315,10 +337,10 @@ export class PinnedViews {
 
   /** Validates before lifting the barrier, so that interference between concurrent snapshots is detected. */
   #release(call: Call, view: View): void {
-    const { marks } = view
-    const changed = marks.find((mark) => !isUnchanged(mark))
-    view.barrier?.end()
-    view.barrier = undefined
+    const { pin } = view
+    const changed = pin.marks.find((mark) => !isUnchanged(mark))
+    pin.barrier?.end()
+    pin.barrier = undefined
     if (changed !== undefined) {
       this.#reject(call, view, changed)
       return
@@ -329,20 +351,20 @@ export class PinnedViews {
     })
   }
 
-  #reject(call: Call, view: View, { replica: { group } }: Mark): void {
-    this.#forceRelease(view, 'one of its shards changed during its creation')
+  #reject(call: Call, { pin }: View, { replica: { group } }: Mark): void {
+    for (const view of pin.views) this.#forceRelease(view, 'one of its shards changed during its creation')
     respondWithError(call, notReady(group, `shard ${group} has changed while it was pinned`))
   }
 
   /** Confirms leadership of all the view's shards, and passes any lost one to `done`. */
-  #prove(view: View, deadlineMs: number, done: (deposed: Mark | undefined) => void): void {
-    let waiting = view.marks.length
-    for (const mark of view.marks) {
+  #prove({ pin }: View, deadlineMs: number, done: (deposed: Mark | undefined) => void): void {
+    let waiting = pin.marks.length
+    for (const mark of pin.marks) {
       this.#confirm(mark, deadlineMs, (isConfirmed) => {
         if (waiting === 0) return
         waiting = isConfirmed ? waiting - 1 : 0
         if (waiting > 0) return
-        view.isSound = isConfirmed
+        pin.isSound = isConfirmed
         done(isConfirmed ? undefined : mark)
       })
     }
@@ -383,7 +405,7 @@ export class PinnedViews {
   sweep(nowMs: number): void {
     for (const view of this.#views.values()) {
       const idleMs = nowMs - view.usedMs
-      if (!view.isSound && idleMs > UNRELEASED_MS_MAX) this.#forceRelease(view, 'its creation was not completed')
+      if (!view.pin.isSound && idleMs > UNRELEASED_MS_MAX) this.#forceRelease(view, 'its creation was not completed')
       else if (idleMs > LIMITS.pinnedViewIdleMsMax) this.#forceRelease(view, 'it was not read for a minute')
       else if (nowMs - view.takenMs > LIMITS.pinnedViewAgeMsMax) this.#forceRelease(view, 'it was a day old')
     }
@@ -398,7 +420,12 @@ export class PinnedViews {
 
   #forceRelease(view: View, reason: string): void {
     if (!this.#views.delete(view.id)) return
-    view.barrier?.end()
+    const { pin } = view
+    pin.barrier?.end()
+    pin.views.delete(view)
+    const [heir] = pin.views
+    if (heir === undefined) this.#pins.delete(pin)
+    else heir.overlayBytes += view.overlayBytes
     // The data store reports a failure on the next read or write.
     view.data.close().catch(() => {})
     this.#reasons.set(view.id, reason)
@@ -409,7 +436,7 @@ export class PinnedViews {
   /** Releases all barriers and views at shutdown. */
   close(): void {
     this.#isClosed = true
-    for (const barrier of this.#barriers.keys()) barrier.end()
+    for (const barrier of [...this.#drains.keys(), ...this.#pending.keys()]) barrier.end()
     for (const view of this.#views.values()) this.#forceRelease(view, 'the store was stopped')
   }
 }
@@ -426,7 +453,7 @@ function discard(call: Call, view: View, { start, end }: KeySpan): void {
   }
 }
 
-function pinnedReply({ id, revision, spans, cut }: View): Reply {
+function pinnedReply({ id, revision, spans, cut }: View): PinnedReply {
   return { kind: 'pinned', view: id, revision, spans, cut }
 }
 

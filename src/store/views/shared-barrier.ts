@@ -1,6 +1,6 @@
 import { type Clock, LIMITS, type Timer } from '../../base/index.ts'
 import type { Replica } from '../replica/replica.ts'
-import { type BarrierHolder, hasOpenTransactions, WriteBarrier } from '../replica/write-barrier.ts'
+import { type BarrierHolder, hasOpenTransactions, stepOf, WriteBarrier } from '../replica/write-barrier.ts'
 
 /**
  * A write barrier over several local leaders. It calls `settled` in the turn in which all have applied their proposals
@@ -11,18 +11,18 @@ export interface BarrierOptions {
   readonly replicas: readonly Replica[]
   readonly clock: Clock
   readonly wake: (replica: Replica) => void
-  readonly restMs: number
+  readonly limitMs: number
   /** Blocks and waits for transactions only. */
   readonly isDraining: boolean
   readonly settled: () => void
-  /** Called when the barrier is lifted. `hasRefused` means that it rejected a transaction. */
-  readonly onLifted: (hasRefused: boolean) => void
+  /** Called for each replica whose barrier has no other holder when this one ends. */
+  readonly onLifted: (replica: Replica, barrier: WriteBarrier) => void
   /** Called on timeout, with a replica that did not settle, if any. */
   readonly over: (unsettled: Replica | undefined) => void
 }
 
-/** An older barrier cannot be joined, so that consecutive snapshots do not starve writes. */
-const JOINED_MS_MAX = LIMITS.restMsMax / 10
+/** An older barrier cannot be joined, which bounds the wait of a write however late the pins of a round arrive. */
+const JOINED_MS_MAX = LIMITS.restMsMax / 2
 
 export class SharedBarrier implements BarrierHolder {
   readonly isDraining: boolean
@@ -33,11 +33,11 @@ export class SharedBarrier implements BarrierHolder {
   #isLifted = false
 
   constructor(options: BarrierOptions) {
-    const { replicas, clock, wake, restMs } = options
+    const { replicas, clock, wake, limitMs } = options
     this.#options = options
     this.isDraining = options.isDraining
     this.#unsettled = new Map(replicas.map((replica) => [replica.group, replica]))
-    this.#timer = clock.after(Math.min(restMs, LIMITS.restMsMax), () => {
+    this.#timer = clock.after(limitMs, () => {
       const [unsettled] = this.#unsettled.values()
       this.end()
       options.over(unsettled)
@@ -71,20 +71,27 @@ export class SharedBarrier implements BarrierHolder {
     if (this.#isLifted) return
     this.#isLifted = true
     this.#timer.cancel()
-    let hasRefused = false
     for (const replica of this.#options.replicas) {
       const { barrier } = replica
-      hasRefused ||= barrier?.hasRefused === true
-      if (barrier === undefined || barrier.release(this)) continue
-      replica.barrier = undefined
-      this.#options.wake(replica)
+      if (barrier === undefined) continue
+      if (!barrier.release(this)) {
+        replica.barrier = undefined
+        this.#options.onLifted(replica, barrier)
+        for (const call of barrier.awaiting) call.respond({ kind: 'done' })
+      }
+      // Writes also resume if the remaining holders only drain.
+      if (replica.writes.hasQueued) this.#options.wake(replica)
     }
-    this.#options.onLifted(hasRefused)
   }
 
   #isDrained(replica: Replica): boolean {
-    return this.isDraining ? !hasOpenTransactions(replica.machine) : isApplied(replica)
+    return this.isDraining ? !hasTransactions(replica) : isApplied(replica)
   }
+}
+
+/** A prepare that is still in the log counts, because it will take locks and then need a decision. */
+function hasTransactions({ machine, writes }: Replica): boolean {
+  return hasOpenTransactions(machine) || writes.hasProposed((call) => stepOf(machine, call) === 'prepare')
 }
 
 /**

@@ -14,6 +14,25 @@ export interface ViewUsage {
   readonly overlayBytes: number
 }
 
+/** The usage of up to `wanted` further views of one pin, as far as the limits allow. They share its overlay. */
+export function furtherUsage(
+  first: ViewUsage,
+  wanted: number,
+  views: readonly ViewUsage[],
+  pending: readonly ViewUsage[],
+  memoryBytes: number,
+): readonly ViewUsage[] {
+  const further = (count: number): ViewUsage[] => Array(count).fill({ ...first, overlayBytes: 0 })
+  const fits = (count: number): boolean =>
+    exceededLimit(first, views, [...pending, ...further(count)], memoryBytes) === undefined
+  let [fitting, most] = [0, Math.min(wanted, LIMITS.pinnedViewsMax)]
+  for (let count = most; fitting < most; count = Math.ceil((fitting + most) / 2)) {
+    if (fits(count)) fitting = count
+    else most = count - 1
+  }
+  return further(fitting)
+}
+
 /** Describes the limit that prevents a further view, if there is one. */
 export function exceededLimit(
   { tokenName, isBackup }: ViewUsage,

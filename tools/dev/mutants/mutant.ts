@@ -150,6 +150,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/store/write-barrier.test.ts',
     'test/storage/data-store/pinned-view.test.ts',
     'test/storage/data-store/overlay-copies.test.ts',
+    'test/store/barrier-rounds.test.ts',
     'test/store/pinned-views.test.ts',
     'test/store/view-space.test.ts',
   ],

@@ -1,0 +1,181 @@
+/**
+ * The coordinator of the snapshots that need a write barrier. Concurrent calls for one range share a *round*, whose
+ * phases each go to all leaders in parallel:
+ *
+ * 1. `admit-barrier` waits until every shard is due for a barrier. Nothing is blocked yet, so no store holds up its
+ *    transactions while another is still in its gap (see `src/store/views/barrier-pacer.ts`).
+ * 2. `drain` completes the open transactions, to keep the write barrier short.
+ * 3. `pin` starts the barrier and pins a view for each call. When the last reply arrives, all shards are paused.
+ * 4. `release` confirms that each barrier held since its pin. All views therefore equal the cluster's state at the
+ *    instant between phases 3 and 4.
+ *
+ * A call can join until the pins are sent, and no later: its snapshot must show a time after the call. Rounds of other
+ * ranges and other routers are admitted together, so they share the barrier too.
+ */
+import { LIMITS } from '../../base/index.ts'
+import { errorValue, type KeySpan } from '../../protocol/index.ts'
+import type { RoutingContext } from '../routing-context.ts'
+import {
+  type AttemptResult,
+  closeParts,
+  holeIn,
+  isUnsupported,
+  type LeaderShards,
+  partsIn,
+  RESPONSE_MS,
+  type Refusal,
+  rejectionIn,
+  type SnapshotPart,
+  sendAll,
+} from './leader-requests.ts'
+
+/** The fields of a pin that the calls of a round have in common. */
+interface Scope extends KeySpan {
+  readonly isBackup?: true
+  readonly tokenName: string | undefined
+}
+
+export interface Attempt {
+  readonly deadlineMs: number
+  readonly retries: number
+  readonly failedBarriers: number
+}
+
+interface Member {
+  readonly failedBarriers: number
+  readonly resolve: (result: AttemptResult) => void
+  readonly reject: (error: unknown) => void
+}
+
+interface Round {
+  readonly id: number
+  /** Equal for equal scopes. */
+  readonly name: string
+  readonly scope: Scope
+  readonly targets: readonly LeaderShards[]
+  /** That of the first call, and the earliest of all. */
+  readonly deadlineMs: number
+  readonly members: Member[]
+}
+
+const BARRIER_MS_FIRST = LIMITS.restMsMax / 5
+/** Under load, a barrier may take this multiple of the previous round's. */
+const BARRIER_FACTOR = 4
+/**
+ * A call joins a round whose deadline is at most this much earlier than its own. A short timeout thus fails no other
+ * call, and a round that waits for a dead store stops attracting calls.
+ */
+const DEADLINE_SPREAD_MS = 1_000
+
+const NO_VIEW_LEFT: Refusal = {
+  error: errorValue('NOT_READY', 'other calls have taken the last snapshots that a store allows'),
+  isFinal: false,
+  usedBarrier: false,
+}
+
+export class BarrierRounds {
+  readonly #context: RoutingContext
+  /** The rounds that can be joined, by name. */
+  readonly #open = new Map<string, Round[]>()
+  /** The time that the pins of the last round took. */
+  #pinMs = 0
+
+  constructor(context: RoutingContext) {
+    this.#context = context
+  }
+
+  /** Makes one attempt. `targets` is used if the call starts a round. */
+  join(
+    scope: Scope,
+    targets: readonly LeaderShards[],
+    { deadlineMs, failedBarriers }: Attempt,
+  ): Promise<AttemptResult> {
+    const name = JSON.stringify([scope.start, scope.end, scope.isBackup, scope.tokenName])
+    const open = this.#open.get(name) ?? []
+    const joined = open.find(
+      (round) => round.deadlineMs <= deadlineMs && deadlineMs <= round.deadlineMs + DEADLINE_SPREAD_MS,
+    )
+    return new Promise((resolve, reject) => {
+      const member = { failedBarriers, resolve, reject }
+      if (joined !== undefined) {
+        joined.members.push(member)
+        return
+      }
+      const round = { id: this.#context.random.below(2 ** 32), name, scope, targets, deadlineMs, members: [member] }
+      this.#open.set(name, [...open, round])
+      this.#run(round).catch((error: unknown) => {
+        this.#close(round)
+        for (const each of round.members) each.reject(error)
+      })
+    })
+  }
+
+  #close(round: Round): void {
+    const others = this.#open.get(round.name)?.filter((other) => other !== round) ?? []
+    if (others.length === 0) this.#open.delete(round.name)
+    else this.#open.set(round.name, others)
+  }
+
+  async #run(round: Round): Promise<void> {
+    const context = this.#context
+    const { id, targets, members } = round
+    const admissions = await this.#sendAll(round, (shards) => ({ kind: 'admit-barrier', shards }))
+    const admitted = admissions.map((reply) => (isUnsupported(reply) ? ({ kind: 'done' } as const) : reply))
+    let failure = rejectionIn(context, targets, admitted, 'done')
+    if (failure === undefined) {
+      const drained = await this.#sendAll(round, (shards) => ({ kind: 'drain', shards, round: id }))
+      failure = rejectionIn(context, targets, drained, 'done')
+    }
+    this.#close(round)
+    if (failure !== undefined) {
+      for (const { resolve } of members) resolve({ ...failure, usedBarrier: false })
+      return
+    }
+    // A store before 0.7.0 pins one view per request.
+    const groups = admissions.some(isUnsupported) ? members.map((member) => [member]) : [members]
+    await Promise.all(
+      groups.map(async (group) => {
+        const result = await this.#pinAndRelease(round, group)
+        for (const [i, { resolve }] of group.entries())
+          resolve('error' in result ? result : (result[i] ?? NO_VIEW_LEFT))
+      }),
+    )
+  }
+
+  /** Returns a snapshot for each member, or for as many as the limits of the stores allow. */
+  async #pinAndRelease(round: Round, members: readonly Member[]): Promise<readonly SnapshotPart[][] | Refusal> {
+    const context = this.#context
+    const { id, scope, targets } = round
+    const failedBarriers = members.reduce((most, member) => Math.max(most, member.failedBarriers), 0)
+    const wantedMs = Math.max(BARRIER_MS_FIRST * 2 ** failedBarriers, Math.ceil(BARRIER_FACTOR * this.#pinMs))
+    const restMs = Math.min(LIMITS.restMsMax, wantedMs)
+    const pin = { kind: 'pin', ...scope, restMs, round: id, furtherViews: members.length - 1 } as const
+    const sentMs = context.clock.nowMs()
+    const pins = await this.#sendAll(round, (shards) => ({ ...pin, shards }), restMs + RESPONSE_MS)
+    this.#pinMs = context.clock.nowMs() - sentMs
+    const parts = partsIn(targets, pins)
+    const views = parts.map(viewsOf)
+    let failure = rejectionIn(context, targets, pins, 'pinned') ?? holeIn(scope, parts)
+    if (failure === undefined) {
+      const release = (_: unknown, i: number) =>
+        ({ kind: 'view', view: (parts[i] as SnapshotPart).pinned.view, step: 'release' }) as const
+      failure = rejectionIn(context, targets, await this.#sendAll(round, release, RESPONSE_MS), 'done')
+    }
+    const count = failure === undefined ? Math.min(...views.map(({ length }) => length)) : 0
+    for (const own of views) closeParts(context, own.slice(count))
+    return failure ?? Array.from({ length: count }, (_, i) => views.map((own) => own[i] as SnapshotPart))
+  }
+
+  #sendAll(
+    { targets, deadlineMs }: Round,
+    request: Parameters<typeof sendAll>[2],
+    timeoutMs = Number.POSITIVE_INFINITY,
+  ): ReturnType<typeof sendAll> {
+    return sendAll(this.#context, targets, request, Math.min(timeoutMs, deadlineMs - this.#context.clock.nowMs()))
+  }
+}
+
+/** One part for each view that the store has pinned. */
+function viewsOf({ store, pinned: { furtherViews = [], ...pinned } }: SnapshotPart): SnapshotPart[] {
+  return [pinned.view, ...furtherViews].map((view) => ({ store, pinned: { ...pinned, view } }))
+}
