@@ -342,8 +342,12 @@ export class HttpBackend implements Backend {
     backup?: true,
   ): Promise<{ readonly id: string }> {
     const fields = { start: btoa(start), end: end && btoa(end), keyEncoding: 'base64', backup }
-    // A redundant snapshot expires by itself, so the request can be hedged like a read.
-    const { response } = await sendOnce(this.#direct, withContext(post('/snapshots', fields, false), call))
+    // The request is hedged like a read. Under load, its attempts share a barrier and all succeed. A redundant snapshot
+    // expires by itself, but those of many callers would reach the limit of the stores first.
+    const undo = ({ json }: HttpResponse): void => {
+      this.closeSnapshot(String(json?.id), { ...call, limits: {} }).catch(() => {})
+    }
+    const { response } = await sendOnce(this.#direct, { ...withContext(post('/snapshots', fields, false), call), undo })
     const id = response.json?.id
     if (typeof id !== 'string') throw responseError(response, false)
     return { ...response.json, id }

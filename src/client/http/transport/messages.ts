@@ -42,6 +42,8 @@ export interface HttpRequest {
   readonly classify?: ((response: HttpResponse) => Verdict) | undefined
   /** The shortest timeout of the calls in the request, which determines when it is hedged. */
   readonly urgentMs?: number
+  /** Receives the successful response of a hedged attempt that has lost, to release what it has created. */
+  readonly undo?: (response: HttpResponse) => void
   /** Builds the body for each attempt, and reads its response as it arrives. */
   readonly prepare?: (endpoint: string) => PreparedAttempt
 }

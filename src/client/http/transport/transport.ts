@@ -5,7 +5,7 @@
  * certainly had no effect: it was never sent, or the gateway rejected it with outcome `none`.
  */
 import { createParser } from 'eventsource-parser'
-import { Cancellation, type CancelSignal, onAbort } from '../../../base/index.ts'
+import { Cancellation, type CancelSignal, onAbort, type Timer } from '../../../base/index.ts'
 import { mayBeErrorPage, rejectMisdirected } from './attribution.ts'
 import { type BindingOptions, CLUSTER_HEADER, ClusterBinding } from './cluster-binding.ts'
 import { EndpointHealth, type ProbeFailure } from './endpoint-health.ts'
@@ -80,6 +80,7 @@ const BROWSER_CONNECTIONS = 5
 const PROBE: HttpRequest = { method: 'GET', path: '/readyz', isWrite: false, timeoutMs: 500 }
 /** The longest wait before a readiness probe, or a read with a `firstEndpoint`, is hedged. */
 const EARLY_HEDGE_MS = 1_000
+const UNDO_WAIT_MS = 1_000
 /** With the time that a probe can take, a write leaves a silent `firstEndpoint` after two seconds. */
 const DIVERTED_CHECK_MS = 500
 
@@ -200,10 +201,30 @@ export class HttpTransport {
       this.#timers,
       endpoints,
       hedgeMs,
-      (endpoint, controller) => this.#exchange(endpoint, request, deadlineMs, controller),
+      (endpoint, controller) =>
+        request.undo === undefined
+          ? this.#exchange(endpoint, request, deadlineMs, controller)
+          : this.#exchangeOrUndo(endpoint, request, deadlineMs, controller),
       (attempt) => ['served', 'undecided'].includes(this.#record(request, attempt)),
       request.firstEndpoint === undefined ? hedgeMs : Math.min(EARLY_HEDGE_MS, hedgeMs),
     )
+  }
+
+  /** If another attempt wins, this one gets a moment to respond, so that its effect can be undone. */
+  async #exchangeOrUndo(
+    endpoint: string,
+    request: HttpRequest,
+    deadlineMs: number,
+    lost: CancelSignal,
+  ): Promise<Attempt> {
+    const controller = new Cancellation()
+    let timer: Timer | undefined
+    onAbort(lost, () => {
+      timer = this.#timers.after(UNDO_WAIT_MS, () => controller.abort())
+    })
+    const attempt = await this.#exchange(endpoint, request, deadlineMs, controller).finally(() => timer?.cancel())
+    if (lost.aborted && isResponse(attempt) && attempt.ok) request.undo?.(attempt)
+    return attempt
   }
 
   async #write(request: HttpRequest, deadlineMs: number): Promise<HttpResponse> {
