@@ -42,10 +42,10 @@ function keysOf(writer: number): string[] {
 }
 
 /** Writes the count to the writer's key in each shard, atomically. */
-function write(router: Router, writer: number, count: number): Promise<unknown> {
+function write(router: Router, writer: number, count: number, timeoutMs = 10_000): Promise<unknown> {
   const value = Buffer.from(String(count))
   const operations = keysOf(writer).map((key) => ({ kind: 'put', key, value, condition: { kind: 'none' } }) as const)
-  return router.commit({ checks: [], ranges: [], operations }, {})
+  return router.commit({ checks: [], ranges: [], operations }, { timeoutMs })
 }
 
 async function countIn(snapshot: Snapshot, writer: number): Promise<number> {
@@ -252,6 +252,16 @@ test('a snapshot succeeds beside transactions that take longer than the first dr
     cluster.hub.faults = { delayMsMin: 30, delayMsMax: 50 }
     const { snapshotsMin } = await repeat(cluster, [readerOf(cluster.addRouter(), 0)], 5 * PERIOD_MS)
     assert.ok(snapshotsMin >= 2)
+  }))
+
+test('a call in the process of a store does not wait for a barrier beyond its deadline', () =>
+  withLeaders(async (cluster, leaders) => {
+    const { store, shards } = leaders[1] ?? assert.fail()
+    const router = cluster.routerOf(store)
+    await write(router, 0, 1)
+    await cluster.ask(store, { kind: 'drain', shards, round: 1 })
+    await assert.rejects(write(router, 0, 2, 100), { outcome: 'none' })
+    assert.notEqual((await cluster.leader(shards[0]?.shard ?? assert.fail())).barrier, undefined)
   }))
 
 test('a snapshot that is not admitted in time reports the other snapshots, and no outage', () =>

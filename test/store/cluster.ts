@@ -9,7 +9,7 @@ import { RouterClient } from '../../src/client/router-client.ts'
 import { Executor, toMachineTable } from '../../src/executor/index.ts'
 import { type PlacementOptions, PlacementService } from '../../src/placement/index.ts'
 import type { MembershipStep, Reply, Request } from '../../src/protocol/index.ts'
-import { createRouter } from '../../src/router/index.ts'
+import { createRouter, type Router } from '../../src/router/index.ts'
 import { createMachine } from '../../src/server/machines.ts'
 import { newClientWorld, systemClock } from '../../src/server/system.ts'
 import {
@@ -41,7 +41,14 @@ interface Machine {
   readonly files: MemoryFiles
   readonly disk: MemoryDisk
   readonly formatMark: MemoryFormatMark
-  running: { readonly store: Store; readonly clock: CrashableClock; readonly close: () => Promise<void> } | undefined
+  running:
+    | {
+        readonly store: Store
+        readonly router: Router
+        readonly clock: CrashableClock
+        readonly close: () => Promise<void>
+      }
+    | undefined
 }
 
 export class TestCluster {
@@ -153,6 +160,11 @@ export class TestCluster {
     return running.store
   }
 
+  /** The router in the store's process, which sends local calls. */
+  routerOf(id: string): Router {
+    return this.#machines.get(id)?.running?.router ?? assert.fail(`store ${id} is not running`)
+  }
+
   isRunning(id: string): boolean {
     return this.#machines.get(id)?.running !== undefined
   }
@@ -254,6 +266,7 @@ export class TestCluster {
     if (isFounding && this.#options.startsWithNewestFormat) store.formats.requestNewest()
     machine.running = {
       store,
+      router,
       clock,
       close: async () => {
         await store.stop()

@@ -114,7 +114,7 @@ async function awaitBarrier(
     anyReplica: false,
   }
   const untilMs = startedMs + BARRIER_WAIT_SHARE * (commit.deadlineMs - startedMs)
-  const hasWaited = await route(context, target, until(context, commit.options, untilMs)).then(
+  const waiting = route(context, target, until(context, commit.options, untilMs)).then(
     () => true,
     (error: unknown) => {
       // A store before 0.7.0 rejects the request. The next attempt reports any other failure.
@@ -122,7 +122,9 @@ async function awaitBarrier(
       throw error
     },
   )
-  if (hasWaited && rejections === 1) return true
+  // A local call has no timer of its own.
+  const hasWaited = await unlessLate(context, waiting, untilMs)
+  if (hasWaited === true && rejections === 1) return true
   // The lock table may be full instead, so repeated rejections back off.
   return await pauseAfter(context, commit, rejections, clock.nowMs() - startedMs)
 }

@@ -255,7 +255,7 @@ export class PinnedViews {
       replicas,
       clock,
       wake: (replica) => store.loop.wake(replica),
-      limitMs,
+      limitMs: Math.max(0, Math.min(limitMs, call.deadlineMs - clock.nowMs())),
       isDraining,
       settled,
       onLifted: (replica, barrier) => this.#pacer.lifted(replica, barrier),
