@@ -31,11 +31,21 @@ export function toBytes(value: Bytes, what: string): Uint8Array {
 }
 
 export function toKey(key: Bytes): Key {
-  const bytes = toBytes(key, 'a key')
+  const bytes = toByteString(key, 'a key')
   if (bytes.length === 0) throw invalidArgument('a key must have at least one byte')
   if (bytes.length > LIMITS.keyBytesMax)
     throw invalid('KEY_TOO_LARGE', `a key must have at most ${LIMITS.keyBytesMax} bytes, but has ${bytes.length}`)
-  return bytesToLatin1(bytes)
+  return bytes
+}
+
+/** Returns one character per byte. */
+function toByteString(value: Bytes, what: string): string {
+  return typeof value === 'string' && isPrintableAscii(value) ? value : bytesToLatin1(toBytes(value, what))
+}
+
+/** Such text is its own UTF-8 encoding, and JSON at most doubles its length. */
+export function isPrintableAscii(text: string): boolean {
+  return !/[^ -~]/.test(text)
 }
 
 /** The value is not copied, so the caller must not modify it until the call settles. */
@@ -85,8 +95,8 @@ export function toOneRange(options: Pick<ScanOptions, 'prefix' | 'start' | 'end'
 
 /** Returns the intersection of `prefix` and [`start`, `end`). */
 export function toRange(options: Pick<ScanOptions, 'prefix' | 'start' | 'end'>): KeyRange {
-  let start = options.start === undefined ? '' : bytesToLatin1(toBytes(options.start, 'start'))
-  let end = options.end === undefined ? undefined : bytesToLatin1(toBytes(options.end, 'end'))
+  let start = options.start === undefined ? '' : toByteString(options.start, 'start')
+  let end = options.end === undefined ? undefined : toByteString(options.end, 'end')
   if (options.prefix !== undefined) {
     const prefix = toBytes(options.prefix, 'a prefix')
     const first = bytesToLatin1(prefix)

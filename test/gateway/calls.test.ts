@@ -3,7 +3,8 @@ import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { test } from 'node:test'
 import { encode } from '@msgpack/msgpack'
-import { FLAG_REPEATABLE, ResultReader, STATUS_INTERRUPTED } from '../../src/protocol/calls/index.ts'
+import { connect } from '../../src/client/web/index.ts'
+import { FLAG_BYTES, FLAG_REPEATABLE, ResultReader, STATUS_INTERRUPTED } from '../../src/protocol/calls/index.ts'
 import { type Answer, stall, startHarness } from './harness.ts'
 
 const PUT = ['PUT', '/kv/a', 5000, null, Buffer.from('v'), 0]
@@ -68,3 +69,46 @@ test('results arrive as they complete, and only repeatable calls are interrupted
     ],
   )
 })
+
+test('keys and values are attached as bytes only to a call that accepts them', async (t) => {
+  const h = await startHarness(t)
+  await h.ask('/kv/a%FF', { method: 'PUT', body: '"\n' })
+  const bodyOf = async (flags: number): Promise<string> => {
+    const { body } = await h.ask('/calls', post({ calls: [get('/kv?prefix=a', 5000, flags)] }))
+    return Buffer.from(new ResultReader().feed(body)?.[0]?.body ?? []).toString('latin1')
+  }
+  const [item] = JSON.parse(await bodyOf(0)).items
+  assert.deepEqual([item.key, item.value], ['Yf8=', '"\n'])
+  const json = `{"items":[{"key":[0,2],"value":[2,4],"revision":${item.revision}}],"next":null}`
+  assert.equal(await bodyOf(FLAG_BYTES), `\0\0\0\0${String.fromCharCode(json.length)}${json}a\xff"\n`)
+})
+
+for (const size of [3, 100_000, 400_000])
+  test(`a client reads attached values of ${size} bytes, each into memory of its own`, async (t) => {
+    const h = await startHarness(t)
+    const client = await connect(`http://127.0.0.1:${h.gateway.port}`)
+    t.after(() => client.close())
+    const entries = [0, 1, 2, 3, 4].map((i) => ({
+      key: Uint8Array.of(0x61, 0xfb + i),
+      value: Uint8Array.from({ length: i === 2 ? 0 : size }, (_, at) => at * i),
+    }))
+    for (const { key, value } of entries) await client.put(key, value)
+    const keys = entries.map(({ key }) => key)
+    const values = entries.map(({ value }) => value)
+
+    const found = await client.getMany(['absent', ...keys])
+    assert.deepEqual(found, [undefined, ...values])
+    assert(found.every((value) => value?.buffer.byteLength === value?.length))
+    const scanned = []
+    for await (const { key, value } of client.scan({ prefix: 'a' })) scanned.push({ key, value })
+    assert.deepEqual(scanned, entries)
+    const listed = []
+    for await (const key of client.keys({ prefix: 'a' })) listed.push(key)
+    assert.deepEqual(listed, keys)
+    const gets = keys.map((key) => ({ op: 'get', key }) as const)
+    const [failed, ...read] = await client.batch([{ op: 'put', key: 'b', value: '', ifRevision: 99 }, ...gets])
+    assert.deepEqual(
+      [failed?.ok || failed?.error.code, ...read.map((result) => result.ok && result.value)],
+      ['PRECONDITION_FAILED', ...values],
+    )
+  })

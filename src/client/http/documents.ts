@@ -1,15 +1,18 @@
-/** The JSON bodies of the HTTP API. Requests encode keys and values in base64, so that any bytes are preserved. */
+/** The JSON bodies of the HTTP API. Requests encode values and binary keys in base64, so that any bytes are preserved. */
 
 import { bytesToLatin1, inThisRealm, latin1ToBytes, utf8Encode } from '../../base/index.ts'
 import type { KvOperation } from '../../machine/index.ts'
+import type { AttachedRange } from '../../protocol/calls/index.ts'
 import type { TxnRequest } from '../../router/index.ts'
+import { isPrintableAscii } from '../arguments.ts'
 import type { BatchResult, EntryOf, OwnedBytes } from '../types.ts'
 import { problemError } from './requests.ts'
 
-export interface JsonItem {
-  readonly key: string
+/** Keys and values are text, unless the request has accepted bytes. */
+export interface JsonItem<Field = string> {
+  readonly key: Field
   readonly keyEncoding?: 'base64'
-  readonly value?: string
+  readonly value?: Field
   readonly encoding?: 'utf8' | 'base64'
   readonly revision: number
   readonly expiresIn?: number
@@ -21,6 +24,10 @@ export function base64(bytes: Uint8Array): string {
 
 export function bytesOf(text: string, encoding: string | undefined): OwnedBytes {
   return encoding === 'base64' ? new Uint8Array(latin1ToBytes(atob(text))) : inThisRealm(utf8Encode(text))
+}
+
+function fieldBytes(field: string | AttachedRange, encoding: string | undefined, attachment: Uint8Array): OwnedBytes {
+  return typeof field === 'string' ? bytesOf(field, encoding) : attachment.slice(field[0], field[1])
 }
 
 export function toJsonOperation(operation: KvOperation): object {
@@ -69,14 +76,14 @@ export function toJsonTxn({ conditions, whenTrue, whenFalse }: TxnRequest): obje
   }
 }
 
-function toJsonKey(key: string): { readonly key: string; readonly keyEncoding: string } {
-  return { key: btoa(key), keyEncoding: 'base64' }
+function toJsonKey(key: string): { readonly key: string; readonly keyEncoding?: string } {
+  return isPrintableAscii(key) ? { key } : { key: btoa(key), keyEncoding: 'base64' }
 }
 
-export function fromJsonItem(item: JsonItem): EntryOf {
+export function fromJsonItem(item: JsonItem<string | AttachedRange>, attachment: Uint8Array): EntryOf {
   return {
-    key: bytesOf(item.key, item.keyEncoding),
-    value: bytesOf(item.value ?? '', item.encoding),
+    key: fieldBytes(item.key, item.keyEncoding, attachment),
+    value: item.value === undefined ? new Uint8Array() : fieldBytes(item.value, item.encoding, attachment),
     revision: item.revision,
     ...(item.expiresIn === undefined ? {} : { expiresIn: item.expiresIn }),
   }
@@ -85,11 +92,11 @@ export function fromJsonItem(item: JsonItem): EntryOf {
 /** The result of one operation. */
 export type JsonResult = Record<string, unknown> & { readonly ok: boolean }
 
-export function fromJsonResult(result: JsonResult): BatchResult {
+export function fromJsonResult(result: JsonResult, attachment: Uint8Array): BatchResult {
   if (!result.ok) return { ok: false, error: problemError(result.error) }
   const { revision, value, encoding, found, deleted, number } = result as {
     revision?: number
-    value?: string
+    value?: string | AttachedRange
     encoding?: string
     found?: boolean
     deleted?: 0 | 1
@@ -98,7 +105,7 @@ export function fromJsonResult(result: JsonResult): BatchResult {
   return {
     ok: true,
     ...(revision === undefined ? {} : { revision }),
-    ...(value === undefined ? {} : { value: bytesOf(value, encoding) }),
+    ...(value === undefined ? {} : { value: fieldBytes(value, encoding, attachment) }),
     ...(found === undefined ? {} : { found }),
     ...(deleted === undefined ? {} : { deleted }),
     ...(number === undefined ? {} : { number }),

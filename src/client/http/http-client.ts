@@ -1,8 +1,17 @@
 /** The client over the public HTTP API of one or more gateways. */
 
 import type { Key } from '../../../shard-map/index.ts'
-import { extended, LIMITS, latin1ToBytes, parseTraceParent, present, utf8Encode } from '../../base/index.ts'
+import {
+  EMPTY_BYTES,
+  extended,
+  LIMITS,
+  latin1ToBytes,
+  parseTraceParent,
+  present,
+  utf8Encode,
+} from '../../base/index.ts'
 import type { KvCondition, KvOperation } from '../../machine/index.ts'
+import type { AttachedRange } from '../../protocol/calls/index.ts'
 import { isQuery, routingKeyOf } from '../../protocol/coordination/index.ts'
 import { type ErrorValue, FlotillaError } from '../../protocol/error-api/index.ts'
 import type { MachineCommand } from '../../protocol/index.ts'
@@ -59,7 +68,16 @@ export interface HttpClientOptions extends BaseClientOptions {
 
 type Request = Pick<
   CallRequest,
-  'isRenewal' | 'isPoll' | 'method' | 'path' | 'headers' | 'body' | 'isWrite' | 'classify' | 'probesRoute'
+  | 'isRenewal'
+  | 'isPoll'
+  | 'method'
+  | 'path'
+  | 'headers'
+  | 'body'
+  | 'isWrite'
+  | 'classify'
+  | 'probesRoute'
+  | 'acceptsBytes'
 >
 
 type BatchFields = Readonly<{ atomic?: boolean; lifetimes?: boolean; snapshot?: string | undefined }>
@@ -74,8 +92,8 @@ export interface PageRequest extends ScanRange {
   readonly cursor: string | null
 }
 
-export interface JsonPage {
-  readonly items: JsonItem[]
+export interface JsonPage<Field = string> {
+  readonly items: JsonItem<Field>[]
   /** Null at the end of the range. */
   readonly next: string | null
   readonly stalenessMs: string | undefined
@@ -157,9 +175,9 @@ export class HttpBackend implements Backend {
   /** Reads keys with their revisions and TTLs. */
   async getEntries(keys: readonly Key[], call: CallContext): Promise<(Omit<EntryOf, 'key'> | undefined)[]> {
     const gets = keys.map((key) => ({ kind: 'get', key }) as const)
-    const { results } = await this.#sendBatch(gets, { lifetimes: true }, false, call)
+    const { results, attachment } = await this.#sendBatch(gets, { lifetimes: true }, false, call)
     return results.map((json) => {
-      const { value, revision = 0 } = unwrap(fromJsonResult(json))
+      const { value, revision = 0 } = unwrap(fromJsonResult(json, attachment))
       return value && { value, revision, ...(typeof json.expiresIn === 'number' && { expiresIn: json.expiresIn }) }
     })
   }
@@ -223,10 +241,10 @@ export class HttpBackend implements Backend {
     snapshot?: string,
   ): Promise<BatchResult[]> {
     const isWrite = operations.some(({ kind }) => kind !== 'get')
-    const { results, lost } = await this.#sendBatch(operations, { atomic, snapshot }, isWrite, call)
+    const { results, attachment, lost } = await this.#sendBatch(operations, { atomic, snapshot }, isWrite, call)
     const mayBeRepeat = isWrite && this.#transport.wire.repeatsRequests
     return results.map((json) => {
-      const result = fromJsonResult(json)
+      const result = fromJsonResult(json, attachment)
       if (result.ok) return result
       const error = mayBeRepeat ? afterPossibleRepeat(result.error, Object(json.error).status) : result.error
       return { ok: false, error: lost ?? error }
@@ -239,8 +257,10 @@ export class HttpBackend implements Backend {
    */
   async bulk(operations: readonly KvOperation[], call: CallContext): Promise<BulkResult[]> {
     const isWrite = operations.some(({ kind }) => kind !== 'get')
-    const { results } = await this.#sendBatch(operations, {}, isWrite, call)
-    return results.map((json) => (json.ok ? fromJsonResult(json) : { ok: false, error: problemValue(json.error) }))
+    const { results, attachment } = await this.#sendBatch(operations, {}, isWrite, call)
+    return results.map((json) =>
+      json.ok ? fromJsonResult(json, attachment) : { ok: false, error: problemValue(json.error) },
+    )
   }
 
   async txn(request: TxnRequest, revisions: boolean | undefined, call: CallContext): Promise<TxnResult> {
@@ -248,12 +268,14 @@ export class HttpBackend implements Backend {
     const headers = this.#attemptHeaders(isWrite, call)
     if (revisions === false) headers['flotilla-revisions'] = 'false'
     const routingKey = request.whenTrue[0]?.key
-    const { response, lost } = await this.#send(post('/txn', toJsonTxn(request), isWrite, headers), call, routingKey)
+    const txn = extended(post('/txn', toJsonTxn(request), isWrite, headers), { acceptsBytes: true })
+    const { response, lost } = await this.#send(txn, call, routingKey)
     const results = listOf<JsonResult>(response, 'results', isWrite)
     const succeeded = response.json?.succeeded === true
     // The lost attempt may be the reason why the conditions no longer hold.
     if (!succeeded && lost !== undefined) throw lost
-    return { succeeded, results: results.map((result) => unwrap(fromJsonResult(result))) }
+    const { attachment } = response
+    return { succeeded, results: results.map((result) => unwrap(fromJsonResult(result, attachment))) }
   }
 
   async execute({ machine, key, command, namespaceBytes }: MachineCommand, call: CallContext): Promise<unknown> {
@@ -296,8 +318,9 @@ export class HttpBackend implements Backend {
   async *scan(range: ScanRange, call: CallContext, snapshot?: string): AsyncGenerator<EntryOf[]> {
     for (let limit = range.limit, cursor: string | null = null; limit > 0; ) {
       if (this.#transport.closed.aborted) throw clientClosed()
-      const { items, next, stalenessMs } = await this.scanPage({ ...range, limit, snapshot, cursor }, call)
-      yield items.map((item) => withStaleness(fromJsonItem(item), stalenessMs))
+      const page: PageRequest = { ...range, limit, snapshot, cursor }
+      const { items, next, stalenessMs, attachment } = await this.#page<string | AttachedRange>(page, call, true)
+      yield items.map((item) => withStaleness(fromJsonItem(item, attachment), stalenessMs))
       if (next === null) return
       limit -= items.length
       cursor = next
@@ -305,9 +328,18 @@ export class HttpBackend implements Backend {
   }
 
   async scanPage(page: PageRequest, call: CallContext): Promise<JsonPage> {
+    const { items, next, stalenessMs } = await this.#page<string>(page, call, false)
+    return { items, next, stalenessMs }
+  }
+
+  async #page<Field>(
+    page: PageRequest,
+    call: CallContext,
+    acceptsBytes: boolean,
+  ): Promise<JsonPage<Field> & { readonly attachment: Uint8Array }> {
     const { start, end, reverse, limit, keysOnly, snapshot, cursor } = page
     // In a query, an empty end would mean an unbounded range.
-    if (end === '') return { items: [], next: null, stalenessMs: undefined }
+    if (end === '') return { items: [], next: null, stalenessMs: undefined, attachment: EMPTY_BYTES }
     let path = `/kv?limit=${Math.min(limit, LIMITS.scanPageItemsMax)}&${rangeQuery(start, end)}`
     if (reverse) path += '&reverse=true'
     if (keysOnly) path += '&keys_only=true'
@@ -316,12 +348,17 @@ export class HttpBackend implements Backend {
     if (cursor !== null) path += `&cursor=${encodeURIComponent(cursor)}`
     const headers = { accept: 'application/json' }
     const routingKey = snapshot === undefined ? start : undefined
-    const { response } = await this.#send({ method: 'GET', path, headers, isWrite: false }, call, routingKey)
+    const { response } = await this.#send(
+      { method: 'GET', path, headers, isWrite: false, acceptsBytes },
+      call,
+      routingKey,
+    )
     const next = response.json?.next
     return {
-      items: listOf<JsonItem>(response, 'items', false),
+      items: listOf<JsonItem<Field>>(response, 'items', false),
       next: typeof next === 'string' ? next : null,
       stalenessMs: response.headers['flotilla-staleness-ms'],
+      attachment: response.attachment,
     }
   }
 
@@ -377,10 +414,14 @@ export class HttpBackend implements Backend {
     const isRenewal = operations.length === 1 && first?.kind === 'touch' && first.condition.kind === 'revision'
     // If a leader hangs, another gateway finds its successor sooner than the client, which matters most to a renewal.
     const key = isRenewal || fields.snapshot !== undefined ? undefined : first?.key
-    const { response, lost } = await this.#send(extended(request, { classify: classifyBatch, isRenewal }), call, key)
+    const { response, lost } = await this.#send(
+      extended(request, { classify: classifyBatch, isRenewal, acceptsBytes: true }),
+      call,
+      key,
+    )
     const results = listOf<JsonResult>(response, 'results', isWrite)
     if (results.length !== operations.length) throw responseError(response, isWrite)
-    return { results, lost }
+    return { results, attachment: response.attachment, lost }
   }
 
   /** Runs a range operation as a series of short requests, so that no timeout depends on the size of the range. */
@@ -430,7 +471,7 @@ export class HttpBackend implements Backend {
 function withContext(request: Request, call: CallContext, key?: Key): CallRequest {
   const { limits, traceparent, idempotencyKey, consistency } = call
   const { timeoutMs = LIMITS.requestTimeoutMsDefault, signal } = limits
-  const { method, path, body, isWrite, classify, isRenewal, isPoll, probesRoute } = request
+  const { method, path, body, isWrite, classify, isRenewal, isPoll, probesRoute, acceptsBytes } = request
   let { headers } = request
   // A malformed traceparent is dropped, because it may not be a valid header value.
   if (traceparent !== undefined && parseTraceParent(traceparent) !== undefined) headers = { traceparent, ...headers }
@@ -447,6 +488,7 @@ function withContext(request: Request, call: CallContext, key?: Key): CallReques
     isRenewal,
     isPoll,
     probesRoute,
+    acceptsBytes,
     routingKey,
     timeoutMs,
     signal,

@@ -89,6 +89,6 @@ function locationOf({ issues }: SchemaResult<unknown>): string {
   return path.length === 0 ? '' : ` at ${path.join('.')}`
 }
 
-function andThen<From, To>(value: From | Promise<From>, next: (value: From) => To): To | Promise<To> {
+export function andThen<From, To>(value: From | Promise<From>, next: (value: From) => To): To | Promise<To> {
   return isPromise(value) ? value.then(next) : next(value)
 }

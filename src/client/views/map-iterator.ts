@@ -1,3 +1,5 @@
+import { isPromise } from '../../base/index.ts'
+
 /**
  * Maps an async iterator, which is opened at the first step so that invalid arguments reject that step. Unlike with an
  * async generator, `return` reaches the source while a step is pending, which an idle watch requires.
@@ -22,7 +24,9 @@ export function mapIterator<From, To>(
         source ??= open()
         let step = await source.next()
         while (step.done !== true && skips?.(step.value)) step = await source.next()
-        return step.done === true ? await end() : { done: false, value: await map(step.value) }
+        if (step.done === true) return await end()
+        const value = map(step.value)
+        return { done: false, value: isPromise(value) ? await value : value }
       } catch (error) {
         await end()
         throw error

@@ -1,6 +1,6 @@
 /** JSON and text views of clients, transactions and snapshots. */
 
-import { bytesToLatin1 } from '../../base/index.ts'
+import { bytesToLatin1, isPromise } from '../../base/index.ts'
 import { TICKET_PREFIX } from '../../protocol/coordination/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
 import { invalidArgument, toList } from '../arguments.ts'
@@ -16,7 +16,7 @@ import type {
   View,
   WatchEvent,
 } from '../types.ts'
-import { type Codec, keyText } from './codecs.ts'
+import { andThen, type Codec, keyText } from './codecs.ts'
 import { mapIterator } from './map-iterator.ts'
 
 export function clientView<Value, Input>(client: Client, codec: Codec<Value, Input>): View<Value, Input> {
@@ -78,12 +78,12 @@ function readView<Value, Options, Entry extends { readonly key: Uint8Array; read
 ): Pick<SnapshotView<Value>, 'get' | 'getMany'> & {
   scan(options?: Options): AsyncIterableIterator<Omit<Entry, 'key' | 'value'> & { key: string; value: Value }>
 } {
-  const decode = async (bytes: Uint8Array | undefined, key: unknown): Promise<Value | undefined> =>
-    bytes && (await codec.decode(bytes, String(key)))
   return {
-    get: async (key, options) => await decode(await source.get(key, options), key),
-    getMany: async (keys, options) =>
-      await Promise.all((await source.getMany(keys, options)).map((bytes, i) => decode(bytes, keys[i]))),
+    async get(key, options) {
+      const bytes = await source.get(key, options)
+      return bytes && codec.decode(bytes, String(key))
+    },
+    getMany: async (keys, options) => decodeAll(codec, await source.getMany(keys, options), keys),
     scan: (options) =>
       mapIterator(
         () => source.scan(options),
@@ -93,12 +93,31 @@ function readView<Value, Options, Entry extends { readonly key: Uint8Array; read
   }
 }
 
-async function decodeEntry<Value, Entry extends { readonly key: Uint8Array; readonly value: Uint8Array }>(
+/** Creates promises only for an asynchronous schema. */
+function decodeAll<Value>(
+  codec: Codec<Value, never>,
+  stored: readonly (Uint8Array | undefined)[],
+  keys: readonly unknown[],
+): (Value | undefined)[] | Promise<(Value | undefined)[]> {
+  const values = stored.map((bytes, i) => {
+    try {
+      return bytes && codec.decode(bytes, String(keys[i]))
+    } catch (error) {
+      // Throwing would leave the validations of earlier values unhandled.
+      return Promise.reject(error)
+    }
+  })
+  return values.some(isPromise) ? Promise.all(values) : (values as (Value | undefined)[])
+}
+
+type Decoded<Entry, Value> = Omit<Entry, 'key' | 'value'> & { key: string; value: Value }
+
+function decodeEntry<Value, Entry extends { readonly key: Uint8Array; readonly value: Uint8Array }>(
   codec: Codec<Value, never>,
   entry: Entry,
-): Promise<Omit<Entry, 'key' | 'value'> & { key: string; value: Value }> {
+): Decoded<Entry, Value> | Promise<Decoded<Entry, Value>> {
   const key = keyText(entry.key)
-  return { ...entry, key, value: await codec.decode(entry.value, key) }
+  return andThen(codec.decode(entry.value, key), (value) => ({ ...entry, key, value }))
 }
 
 async function decodeEvent<Value>(codec: Codec<Value, never>, event: WatchEvent): Promise<WatchEvent<string, Value>> {

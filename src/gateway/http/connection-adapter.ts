@@ -19,6 +19,8 @@ export interface CallOrigin {
   readonly grant: Grant | undefined
   readonly isRenewal: boolean
   readonly isRepeatable: boolean
+  /** The response may have its keys and values in an `Attachment`. */
+  readonly acceptsBytes: boolean
 }
 
 export interface ConnectionAdapter {

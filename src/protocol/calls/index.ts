@@ -6,6 +6,8 @@
  *   response   results, in order of completion
  *   result     2 position of the call, 2 status, 8 revision (a double, NaN if none), 4 length of the headers,
  *              4 length of the body, headers (a JSON object, or nothing), body. Numbers are big-endian
+ *   body       of a call with `FLAG_BYTES`, either JSON or: 1 zero, 4 length of the JSON, the JSON, the attachment.
+ *              In that JSON, each `key` and `value` is `[start, end]`, a range of the attachment
  *
  * Results are not MessagePack, whose decoder would add a tenth to the size of the client.
  */
@@ -24,6 +26,13 @@ export const FLAG_REPEATABLE = 1
 export const FLAG_RENEWAL = 2
 /** The headers of the result should include the fields of a `LeaderHint`. Older gateways ignore the flag. */
 export const FLAG_HINT = 4
+/** The keys and values of a page, batch or transaction may be returned as bytes. Older gateways ignore the flag. */
+export const FLAG_BYTES = 8
+/** The bytes before the JSON of a body with an attachment. */
+export const ATTACHED_HEAD_BYTES = 5
+
+/** The place of a key or value in an attachment. */
+export type AttachedRange = readonly [start: number, end: number]
 
 /** According to the gateway of `store`, `leader` leads the keys in `[start, end)`. Keys have one character per byte. */
 export type LeaderHint = Readonly<{ store: string; leader: string; start: string; end: string | undefined }>

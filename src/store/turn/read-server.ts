@@ -115,7 +115,7 @@ export class ReadServer {
     let values: (KvRecord | undefined)[] = []
     let misses = 0
     for (const key of keys) {
-      const known = this.#data.peek(key)
+      const known = this.#data.peek(key, misses === 0 ? undefined : 'uncounted')
       if (known !== undefined) {
         if (misses === 0) values = appended(values, known === null ? undefined : readRecord(known))
       } else if (++misses > this.#scheduler.sliceKeys) break

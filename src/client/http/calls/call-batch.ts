@@ -3,6 +3,7 @@ import { Cancellation, EMPTY_BYTES, LIMITS } from '../../../base/index.ts'
 import {
   CALLS_PATH,
   CALLS_TYPE,
+  FLAG_BYTES,
   FLAG_HINT,
   FLAG_RENEWAL,
   FLAG_REPEATABLE,
@@ -112,7 +113,10 @@ export class CallBatch {
       const timeoutMs = Math.max(1, Math.min(Math.ceil(deadlineMs - nowMs), LIMITS.requestTimeoutMsMax))
       const mayInterrupt = holdMs !== undefined || (isLingering && timeoutMs > 4 * LINGER_MS)
       const flags =
-        (mayInterrupt ? FLAG_REPEATABLE : 0) | (request.isRenewal ? FLAG_RENEWAL : 0) | (wantsHint ? FLAG_HINT : 0)
+        (mayInterrupt ? FLAG_REPEATABLE : 0) |
+        (request.isRenewal ? FLAG_RENEWAL : 0) |
+        (wantsHint ? FLAG_HINT : 0) |
+        (request.acceptsBytes ? FLAG_BYTES : 0)
       return [request.method, request.path, timeoutMs, request.headers ?? null, request.body ?? null, flags]
     })
     return {

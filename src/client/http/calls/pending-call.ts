@@ -9,6 +9,8 @@ export interface CallRequest extends HttpRequest {
   readonly isRenewal?: boolean | undefined
   /** A long poll for a lock or job, which its caller repeats after any interruption. */
   readonly isPoll?: boolean | undefined
+  /** The caller can read a response that has its keys and values in `HttpResponse.attachment`. */
+  readonly acceptsBytes?: boolean | undefined
   /** The sender added the idempotency key because of proxies, so no caller retries an unknown outcome. */
   readonly hasImplicitKey?: boolean | undefined
   /** The number of earlier attempts with an unknown outcome. */

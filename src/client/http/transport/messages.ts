@@ -1,7 +1,7 @@
 /** The requests, responses and errors of `HttpTransport`. */
 
 import type { CancelSignal } from '../../../base/index.ts'
-import { joinChunks } from '../../../protocol/calls/index.ts'
+import { ATTACHED_HEAD_BYTES, joinChunks } from '../../../protocol/calls/index.ts'
 import type { WireResponse } from './wire.ts'
 
 /** A gateway responds at the request's deadline. Waiting this much longer yields its definite outcome. */
@@ -134,10 +134,26 @@ export class HttpResponse {
     return new HttpResponse(this.endpoint, this.status, this.headers, this.body, false)
   }
 
+  /** The bytes that follow the JSON, if the call has accepted them. */
+  get attachment(): Uint8Array {
+    return this.body.subarray(this.#jsonEnd ?? this.body.length)
+  }
+
+  /** Undefined if the body has no attachment. */
+  get #jsonEnd(): number | undefined {
+    const { body } = this
+    if (body[0] !== 0 || body.length < ATTACHED_HEAD_BYTES) return undefined
+    return ATTACHED_HEAD_BYTES + new DataView(body.buffer, body.byteOffset).getUint32(1)
+  }
+
   /** The body as a JSON object, or undefined if it is not one. */
   get json(): Readonly<Record<string, unknown>> | undefined {
     try {
-      this.#json ??= JSON.parse(textDecoder.decode(this.body))
+      if (this.#json === undefined) {
+        const end = this.#jsonEnd
+        const text = textDecoder.decode(end === undefined ? this.body : this.body.subarray(ATTACHED_HEAD_BYTES, end))
+        this.#json = JSON.parse(text)
+      }
     } catch {
       // Proxies and captive portals respond with HTML.
       return undefined

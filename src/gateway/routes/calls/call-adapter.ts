@@ -1,5 +1,6 @@
 /** The adapter for one call of `POST /calls`. */
 import {
+  FLAG_BYTES,
   FLAG_HINT,
   FLAG_RENEWAL,
   FLAG_REPEATABLE,
@@ -46,6 +47,7 @@ export class CallAdapter implements ConnectionAdapter {
       grant: results.exchange.grant,
       isRenewal: (flags & FLAG_RENEWAL) !== 0 && isRenewalBatch(path, headers?.['content-type'], this.body),
       isRepeatable: (flags & FLAG_REPEATABLE) !== 0,
+      acceptsBytes: (flags & FLAG_BYTES) !== 0,
     }
     this.#results = results
     this.#position = position

@@ -6,12 +6,10 @@ import {
   type DocumentType,
   decodeDocument,
   documentTypeOf,
-  encodeMsgpack,
   Fields,
   MSGPACK_TYPE,
   responseTypeOf,
 } from '../../encoding/document.ts'
-import { STREAMED_FROM_BYTES } from '../../encoding/pieces.ts'
 import { invalidArgument } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { problemOf } from '../../http/problem.ts'
@@ -23,7 +21,7 @@ import { rejectConditions } from './conditions.ts'
 import { claimAttempt, idempotencyKeyOf } from './idempotency.ts'
 import { authorizeOperations, isWrite, type OperationResult, operationsField, resultOf } from './operations.ts'
 import { attemptId, idempotencyKey, JSON_TYPE, keyReused, timeout } from './parameters.ts'
-import { listJson, resultJson, streamResults, valueBytesOf } from './results.ts'
+import { isPlainJson, listJson, resultJson, sendByteResults, valueBytesOf } from './results.ts'
 import * as schemas from './schemas.ts'
 
 export const batchRoute: RouteDefinition = {
@@ -65,7 +63,8 @@ export async function runBatch(exchange: Exchange): Promise<void> {
     exchange.takeBody(BATCH_BODY_BYTES_MAX) ?? (await exchange.readBody(BATCH_BODY_BYTES_MAX, 'BATCH_TOO_LARGE'))
   const batch = parseBatch(decodeDocument(body, requestType), exchange.services.limits.valueBytesMax)
   if (batch.operations.length === 0) {
-    sendResults(exchange, responseType, [])
+    if (responseType === 'json') exchange.sendJson(200, { results: [] })
+    else await sendByteResults(exchange, responseType, {}, [], 0)
     return
   }
   exchange.routingKey = batch.operations[0]?.key
@@ -73,13 +72,14 @@ export async function runBatch(exchange: Exchange): Promise<void> {
   countOperations(exchange, batch.operations.length)
   if (batch.snapshot !== undefined || batch.lifetimes) {
     const found = await read(exchange, batch)
-    const isLarge = found.reduce((sum, record) => sum + (record?.value.length ?? 0), 0) > STREAMED_FROM_BYTES
+    const bytes = found.reduce((sum, record) => sum + (record?.value.length ?? 0), 0)
+    const isPlain = isPlainJson(exchange, responseType, bytes)
     const results = found.map((record) => {
-      const result = resultOf(foundResult(record), isLarge ? 'msgpack' : responseType, exchange.requestId)
+      const result = resultOf(foundResult(record), isPlain ? 'json' : 'msgpack', exchange.requestId)
       return batch.lifetimes ? extended(result, { expiresIn: record?.expiresInSeconds }) : result
     })
-    if (isLarge) await streamResults(exchange, responseType, {}, results)
-    else sendResults(exchange, responseType, results)
+    if (isPlain) exchange.sendJson(200, { results })
+    else await sendByteResults(exchange, responseType, {}, results, bytes)
     return
   }
   const firstWrite = batch.operations.find(isWrite)
@@ -96,14 +96,13 @@ export async function runBatch(exchange: Exchange): Promise<void> {
     memory: exchange.memory,
     signal: exchange.signal,
   })
-  const isLarge = responses.reduce(addValueBytes, 0) > STREAMED_FROM_BYTES
-  if (responseType === 'json' && !isLarge) {
+  const bytes = responses.reduce(addValueBytes, 0)
+  if (isPlainJson(exchange, responseType, bytes)) {
     exchange.sendJsonText(200, `{"results":[${listJson(responses, respondJson, exchange.requestId)}]}`)
     return
   }
   const results = responses.map((response) => responseOf(response, 'msgpack', exchange.requestId))
-  if (isLarge) await streamResults(exchange, responseType, {}, results)
-  else sendResults(exchange, responseType, results)
+  await sendByteResults(exchange, responseType, {}, results, bytes)
 }
 
 function addValueBytes(sum: number, response: BatchItemResponse): number {
@@ -154,9 +153,4 @@ function responseOf(response: BatchItemResponse, type: DocumentType, requestId: 
 
 function respondJson(response: BatchItemResponse, requestId: string): string {
   return response.ok ? resultJson(response.result, requestId) : JSON.stringify(responseOf(response, 'json', requestId))
-}
-
-function sendResults(exchange: Exchange, type: DocumentType, results: readonly OperationResult[]): void {
-  if (type === 'json') exchange.sendJson(200, { results })
-  else exchange.sendBytes(200, MSGPACK_TYPE, encodeMsgpack({ results }))
 }

@@ -22,6 +22,7 @@ import { problemOf } from '../../http/problem.ts'
 import type { Query } from '../../http/query.ts'
 import { preferredType } from '../../http/request-headers.ts'
 import type { ParameterDefinition, ResponseDefinition, RouteDefinition } from '../../openapi/route-definition.ts'
+import { Attachment } from './attachment.ts'
 import { rejectConditions } from './conditions.ts'
 import { idempotencyKeyOf } from './idempotency.ts'
 import { bounds, consistency, flag, idempotencyKey, JSON_TYPE, keyReused, timeout } from './parameters.ts'
@@ -312,6 +313,17 @@ async function sendPage(exchange: Exchange, listing: Listing, range: KeyRange): 
   stalenessHeader(exchange, listing, page)
   const next = page.next === undefined ? null : encodeCursor(listing.identity, page.next)
   const { items } = page
+  if (exchange.adapter.call?.acceptsBytes === true) {
+    const attachment = new Attachment()
+    const attached = items.map(({ key, value, revision, expiresInSeconds }) => ({
+      key: attachment.add(key),
+      value: listing.keysOnly ? undefined : attachment.add(value),
+      revision,
+      expiresIn: expiresInSeconds,
+    }))
+    await attachment.send(exchange, { items: attached, next })
+    return
+  }
   if (bytesOfItems(items) <= STREAMED_FROM_BYTES) {
     exchange.sendJson(200, { items: items.map((item) => jsonItem(item, listing.keysOnly)), next })
     return

@@ -1,11 +1,13 @@
 /** Encodes the results of a batch or a transaction. */
 
-import { type DocumentType, MSGPACK_TYPE } from '../../encoding/document.ts'
+import { isBytes } from '../../../base/index.ts'
+import { type DocumentType, encodeMsgpack, MSGPACK_TYPE } from '../../encoding/document.ts'
 import { jsonValue } from '../../encoding/json-bytes.ts'
-import { inChunks, listPieces, msgpackChunks, objectPieces } from '../../encoding/pieces.ts'
+import { inChunks, listPieces, msgpackChunks, objectPieces, STREAMED_FROM_BYTES } from '../../encoding/pieces.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { sendChunks } from '../../http/large-response.ts'
 import type { KvOperationResult } from '../../ports/router-types.ts'
+import { Attachment } from './attachment.ts'
 import { type OperationResult, resultOf } from './operations.ts'
 import { JSON_TYPE } from './parameters.ts'
 
@@ -36,14 +38,31 @@ export function valueBytesOf(result: KvOperationResult): number {
   return result.kind === 'get' && result.found ? result.value.length : 0
 }
 
-/** Streams `{ ...head, results }`. The results must have their values as bytes, as for MessagePack. */
-export function streamResults(
+/** Whether results with this many bytes of values are sent as one JSON text. Otherwise use `sendByteResults`. */
+export function isPlainJson(exchange: Exchange, type: DocumentType, valueBytes: number): boolean {
+  return type === 'json' && valueBytes <= (exchange.adapter.call?.acceptsBytes === true ? 0 : STREAMED_FROM_BYTES)
+}
+
+/** Sends `{ ...head, results }`. The results must have their values as bytes, as for MessagePack. */
+export function sendByteResults(
   exchange: Exchange,
   type: DocumentType,
   head: object,
   results: readonly OperationResult[],
-): Promise<void> {
-  if (type === 'msgpack') return sendChunks(exchange, MSGPACK_TYPE, msgpackChunks(head, results))
+  valueBytes: number,
+): Promise<void> | undefined {
+  if (type === 'msgpack') {
+    if (valueBytes > STREAMED_FROM_BYTES) return sendChunks(exchange, MSGPACK_TYPE, msgpackChunks(head, results))
+    exchange.sendBytes(200, MSGPACK_TYPE, encodeMsgpack({ ...head, results }))
+    return undefined
+  }
+  if (exchange.adapter.call?.acceptsBytes === true) {
+    const attachment = new Attachment()
+    const attached = results.map((result) =>
+      result.ok && isBytes(result.value) ? { ...result, value: attachment.add(result.value) } : result,
+    )
+    return attachment.send(exchange, { ...head, results: attached })
+  }
   const opening = JSON.stringify({ ...head, results: [] }).slice(0, -']}'.length)
   return sendChunks(exchange, JSON_TYPE, inChunks(listPieces(opening, results, objectPieces, ']}\n')))
 }

@@ -3,15 +3,7 @@
 import { z } from 'zod'
 import { LIMITS } from '../../../base/index.ts'
 import type { TxnCondition, TxnRequest } from '../../../router/index.ts'
-import {
-  decodeDocument,
-  documentTypeOf,
-  encodeMsgpack,
-  Fields,
-  MSGPACK_TYPE,
-  responseTypeOf,
-} from '../../encoding/document.ts'
-import { STREAMED_FROM_BYTES } from '../../encoding/pieces.ts'
+import { decodeDocument, documentTypeOf, Fields, MSGPACK_TYPE, responseTypeOf } from '../../encoding/document.ts'
 import { keyField, valueBytes } from '../../encoding/values.ts'
 import { invalidArgument, rejection } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
@@ -25,7 +17,7 @@ import { claimAttempt, idempotencyKeyOf } from './idempotency.ts'
 import { authorizeOperations, isWrite, operationsField, resultOf } from './operations.ts'
 import { attemptId, idempotencyKey, JSON_TYPE, keyReused, timeout } from './parameters.ts'
 import { isEmptyRange, rangeOfFields } from './range.ts'
-import { listJson, resultJson, streamResults, valueBytesOf } from './results.ts'
+import { isPlainJson, listJson, resultJson, sendByteResults, valueBytesOf } from './results.ts'
 import * as schemas from './schemas.ts'
 
 const KEY_FIELDS = ['key', 'keyEncoding']
@@ -106,8 +98,7 @@ export async function runTransaction(exchange: Exchange): Promise<void> {
   const { succeeded } = response
   let bytes = 0
   for (const result of response.results) bytes += valueBytesOf(result)
-  const isLarge = bytes > STREAMED_FROM_BYTES
-  if (responseType === 'json' && !isLarge) {
+  if (isPlainJson(exchange, responseType, bytes)) {
     exchange.sendJsonText(
       200,
       `{"succeeded":${succeeded},"results":[${listJson(response.results, resultJson, exchange.requestId)}]}`,
@@ -115,8 +106,7 @@ export async function runTransaction(exchange: Exchange): Promise<void> {
     return
   }
   const results = response.results.map((result) => resultOf(result, 'msgpack', exchange.requestId))
-  if (isLarge) await streamResults(exchange, responseType, { succeeded }, results)
-  else exchange.sendBytes(200, MSGPACK_TYPE, encodeMsgpack({ succeeded, results }))
+  await sendByteResults(exchange, responseType, { succeeded }, results, bytes)
 }
 
 /** Checks both branches and the conditions, since the response reveals whether they held. */
