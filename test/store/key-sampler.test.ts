@@ -55,6 +55,17 @@ test('samples form buckets of similar load whose median halves the load', () => 
   }
 })
 
+test('a bucket starts at the shortest key that divides no further transaction', () => {
+  const startsOf = (last: string): string[] => {
+    const sampler = new KeySampler(new SeededRandom(1))
+    sampler.take('order/17/head', 'write', { first: 'order/17/head', last })
+    sampler.take('order/23/lines', 'write')
+    return sampler.parts(1).map(({ key }) => key)
+  }
+  assert.deepEqual(startsOf('order/17/lines'), ['order/17/head', 'order/2'])
+  assert.deepEqual(startsOf('order/23/head'), ['order/17/head', 'order/23/l'])
+})
+
 test('old samples decay', () => {
   const random = new SeededRandom(3)
   const sampler = new KeySampler(random)

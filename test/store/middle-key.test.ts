@@ -4,6 +4,8 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import fc from 'fast-check'
+import { keyFromText, keyToText } from '../../shard-map/index.ts'
+import { shortestSeparator } from '../../src/base/index.ts'
 import { type DataStore, MemoryDisk } from '../../src/storage/index.ts'
 import { findMiddleKey } from '../../src/store/lifecycle/middle-key.ts'
 import { engines, openStore } from '../storage/data-store/support.ts'
@@ -70,6 +72,34 @@ for (const engine of engines) {
     })
   })
 }
+
+test('the split key is the shortest one near the middle', async () => {
+  const splitKeyOf = async (keys: readonly string[]): Promise<string | undefined> => {
+    const store = await openStore({ kind: 'memory', disk: new MemoryDisk() })
+    for (const key of keys) store.put(7, key, noise(10, 1))
+    return await findMiddleKey(store, RANGE).finally(() => store.close())
+  }
+  const tail = 'x'.repeat(250)
+  assert.equal(await splitKeyOf([`c/ann/${tail}`, `c/bob/${tail}`]), 'c/b')
+  const keysOf = (owner: string, count: number): string[] =>
+    Array.from({ length: count }, (_, i) => `c/${owner}/${tail}/${1_000 + i}`)
+  assert.equal(await splitKeyOf([...keysOf('ann', 505), ...keysOf('bob', 495)]), 'c/b')
+  assert.equal(await splitKeyOf([...keysOf('ann', 700), ...keysOf('bob', 300)]), `c/ann/${tail}/15`)
+})
+
+test('a separator lies between its keys, is text if they are, and has no shorter alternative', () => {
+  const text = fc.string({ unit: fc.constantFrom('a', 'b', 'é', 'è', '€', '₭', '😀', '😁'), maxLength: 5 })
+  fc.assert(
+    fc.property(text, text, (one, other) => {
+      fc.pre(one !== other)
+      const [lower = '', upper = ''] = [keyFromText(one), keyFromText(other)].sort()
+      const separator = shortestSeparator(lower, upper)
+      assert(lower < separator && separator <= upper)
+      const characters = [...(keyToText(separator) ?? assert.fail('not UTF-8'))]
+      assert(keyFromText(characters.slice(0, -1).join('')) <= lower)
+    }),
+  )
+})
 
 test('a small range is halved to within its largest record', async () => {
   const record = fc.record({ key: fc.string({ maxLength: 6, unit: 'binary-ascii' }), bytes: fc.nat(2_000) })

@@ -190,7 +190,10 @@ for (const [name, valueAt] of Object.entries({
     const { keys, bytes } = await store.scanSize(SHARD, 1, 200)
     assertNear({ keys, bytes }, expected)
     assertNear(await usageOf(store, 1, 't/'), expected)
-    assertNear({ keysBefore: Number((await findMiddleKey(store, SHARD))?.slice(-5)) }, { keysBefore: 13_000 })
+    assertNear(
+      { keysBefore: Number((await findMiddleKey(store, SHARD))?.padEnd('t/a/100000'.length, '0').slice(-5)) },
+      { keysBefore: 13_000 },
+    )
 
     await apply(store, [['u', random(1)]])
     store = await store.close().then(() => openStore(engine))

@@ -143,7 +143,7 @@ test('an unsorted import is cut into shards of similar size, and a small one is 
       condition: { kind: 'none' },
     })
   assert.deepEqual(
-    sample.cuts().map((key) => Math.round(Number(key) / 2_500)),
+    sample.cuts().map((key) => Math.round(Number(key.padEnd(4, '0')) / 2_500)),
     [1, 2, 3],
   )
 })

@@ -1,5 +1,5 @@
 import { type Key, type KeySample, PLAN_SETTINGS_DEFAULT } from '../../../shard-map/index.ts'
-import type { Random } from '../../base/index.ts'
+import { type Random, shortestSeparator } from '../../base/index.ts'
 import type { HotKey } from '../../protocol/index.ts'
 
 /**
@@ -97,8 +97,9 @@ export class KeySampler {
   }
 
   /**
-   * Groups the samples into about 32 buckets of equal load, each identified by its first key. A hot key gets its own
-   * bucket, and keys that transactions use together share one. Returns nothing below `samplesMin` samples.
+   * Groups the samples into about 32 buckets of equal load, each identified by the shortest key that separates it from
+   * the one before. A hot key gets its own bucket, and keys that transactions use together share one. Returns nothing
+   * below `samplesMin` samples.
    */
   parts(samplesMin: number): readonly KeySample[] {
     return this.#slots.length < Math.max(1, samplesMin) ? [] : this.#buckets(this.#cuts())
@@ -134,14 +135,24 @@ export class KeySampler {
     const parts: { readonly key: Key; hits: number }[] = []
     let isOpen = false
     let left = 0
+    let before: Key | undefined
     for (const { key, hits } of countKeys(this.#slots)) {
       const last = parts.at(-1)
       if (last !== undefined && ((isOpen && hits < hitsMin) || !mayCut(key, left))) last.hits += hits
-      else parts.push({ key, hits })
+      else parts.push({ key: before === undefined ? key : this.#separator(before, key), hits })
       isOpen = (parts.at(-1)?.hits ?? 0) < hitsMin
       left += hits
+      before = key
     }
     return parts
+  }
+
+  /** The shortest key after `before` that divides no sampled transaction that `key` would not divide. */
+  #separator(before: Key, key: Key): Key {
+    let lower = before
+    for (const { span } of this.#slots)
+      if (span !== undefined && span.last < key && span.last > lower) lower = span.last
+    return shortestSeparator(lower, key)
   }
 
   /** Returns a predicate for acceptable split keys. `left` counts the samples below the key. Keys must ascend. */

@@ -1,6 +1,6 @@
 /** Prepares the records of a restore. It checks every file that they come from, before anything is written. */
 import type { Key } from '../../../shard-map/index.ts'
-import { BACKUP_STATUS_PREFIX } from '../../../src/base/index.ts'
+import { BACKUP_STATUS_PREFIX, shortestSeparator } from '../../../src/base/index.ts'
 import type { Context } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
 import { SHARD_BYTES } from '../../transfer/bulk/presplit.ts'
@@ -158,12 +158,14 @@ function sum(counts: readonly number[]): number {
 function splitKeysOf(files: readonly BackupFile[]): Key[] {
   const cuts: Key[] = []
   let gathered = 0
-  for (const { first, rawBytes = FILE_BYTES } of files) {
+  let before = ''
+  for (const { first, last, rawBytes = FILE_BYTES } of files) {
     if (gathered > 0 && gathered + rawBytes > SHARD_BYTES) {
-      cuts.push(keyFromBase64(first))
+      cuts.push(shortestSeparator(keyFromBase64(before), keyFromBase64(first)))
       gathered = 0
     }
     gathered += rawBytes
+    before = last
   }
   return cuts
 }

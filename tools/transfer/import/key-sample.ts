@@ -1,5 +1,6 @@
 /** Samples the keys of an import by volume, to choose split keys for input in any order. */
 import type { Key } from '../../../shard-map/index.ts'
+import { shortestSeparator } from '../../../src/base/index.ts'
 import { type Put, writeBytes } from '../batches.ts'
 
 const SAMPLES_PER_SHARD = 64
@@ -24,6 +25,9 @@ export class KeySample {
   cuts(): Key[] {
     const keys = [...new Set(this.#keys)].sort()
     const shards = Math.ceil(keys.length / SAMPLES_PER_SHARD)
-    return Array.from({ length: shards - 1 }, (_, i) => keys[Math.floor(((i + 1) * keys.length) / shards)] as Key)
+    return Array.from({ length: shards - 1 }, (_, i) => {
+      const index = Math.floor(((i + 1) * keys.length) / shards)
+      return shortestSeparator(keys[index - 1] as Key, keys[index] as Key)
+    })
   }
 }
