@@ -82,6 +82,8 @@ export const LIMITS = {
    * Key ranges per long-poll request. Beyond this, adjacent ranges are merged and the extra changes are filtered out.
    */
   changesSpansMax: 128,
+  /** How long a replica tracks a watched span without renewal. It exceeds the outage that a watch survives. */
+  trackedSpanMs: 120_000,
   /** The change history of one store, which covers minutes of heavy writing. */
   watchHistoryBytesDefault: 64 * MiB,
   /** The queue of one watcher. After an overflow, the watcher polls on its own once it has room. */

@@ -4,6 +4,7 @@ import { MemoryBudget, Shares, silentEvents, silentTracer } from '../base/index.
 import { draining, type TokenPolicy } from '../protocol/index.ts'
 import { createApp, type GatewayApp } from './app.ts'
 import { pause } from './delays.ts'
+import { ChangeEncoder } from './encoding/change-encoder.ts'
 import { HotRoutes } from './fast-path/hot-routes.ts'
 import { Exchange } from './http/exchange.ts'
 import { ExchangeSet } from './http/exchange-set.ts'
@@ -11,7 +12,8 @@ import { replaceCertificates } from './http/http-server.ts'
 import { Listener } from './http/listener.ts'
 import { MountedAdapter } from './http/mounted-adapter.ts'
 import type { SlowPort } from './http/slow-request.ts'
-import { GATEWAY_LIMITS } from './limits.ts'
+import { WriteScheduler } from './http/write-scheduler.ts'
+import { ENCODED_CHANGES_BYTES_MAX, GATEWAY_LIMITS } from './limits.ts'
 import type { AccessToken } from './middleware/access.ts'
 import { Authentication } from './middleware/authentication.ts'
 import { createMiddleware } from './middleware/chain.ts'
@@ -71,6 +73,7 @@ class RunningGateway implements Gateway {
   constructor(options: GatewayOptions) {
     const limits = { ...GATEWAY_LIMITS, ...options.limits }
     this.tls = options.tls
+    const memory = options.memory ?? new MemoryBudget(options.clock).requests
     this.#services = {
       router: options.router,
       storeId: options.storeId,
@@ -91,10 +94,12 @@ class RunningGateway implements Gateway {
       drains: new Set(),
       waits: new Set(),
       shares: { watches: new Shares(), waits: new Shares() },
+      watchWrites: new WriteScheduler(options.clock),
+      changeEncoder: new ChangeEncoder(options.clock, Math.min(memory.limitBytes / 4, ENCODED_CHANGES_BYTES_MAX)),
       configuredTokens: () => this.#authentication.configured,
       tokenPolicy: () => tokenPolicyOf(options, this.#authentication.configured),
     }
-    this.#set = new ExchangeSet(options.clock, limits, options.memory ?? new MemoryBudget(options.clock).requests)
+    this.#set = new ExchangeSet(options.clock, limits, memory)
     const [services, set] = [this.#services, this.#set]
     const limiter = new LoadLimiter(options.clock, limits)
     const routes = routeTable(options, set, limiter, (call) => direct.run(call))

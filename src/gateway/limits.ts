@@ -41,3 +41,6 @@ export const DEADLINE_GRACE_MS = 200
 export const RETRY_MS = 1_000
 /** The maximum for `?wait=`. */
 export const WAIT_MS_MAX = 10 * 60_000
+
+/** The most that a gateway caches of encoded watch events, which is enough for the largest change in JSON. */
+export const ENCODED_CHANGES_BYTES_MAX = 32 * 1024 * 1024

@@ -4,7 +4,9 @@
 import type { Clock, EventSink, Logger, Random, Shares, Tracer } from '../base/index.ts'
 import type { TokenPolicy } from '../protocol/index.ts'
 import type { Router } from '../router/index.ts'
+import type { ChangeEncoder } from './encoding/change-encoder.ts'
 import type { SlowPort } from './http/slow-request.ts'
+import type { WriteScheduler } from './http/write-scheduler.ts'
 import type { AccessToken } from './middleware/access.ts'
 import type { GatewayLimits, GatewayMetrics } from './options.ts'
 
@@ -35,4 +37,6 @@ export interface Services {
   /** The requests that wait for a lock or a job. Draining cancels them. */
   readonly waits: Set<{ cancel(): void }>
   readonly shares: Readonly<Record<'watches' | 'waits', Shares>>
+  readonly watchWrites: WriteScheduler
+  readonly changeEncoder: ChangeEncoder
 }

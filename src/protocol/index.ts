@@ -146,6 +146,7 @@ export type {
   Voucher,
 } from './requests.ts'
 export { type Change, ChangeScan, decodeChanges, encodeChange, encodeExpiry } from './watch/change-codec.ts'
+export { InterestIndex } from './watch/interest-index.ts'
 export {
   changeWithin,
   commonSpan,

@@ -128,7 +128,10 @@ export interface ChangesRequest extends RequestedShard {
   /** The first change is returned even if it exceeds this. */
   readonly bytesMax: number
   readonly waitMs: number
-  /** Covers all requested keys. If empty, the request only returns the leader's current revision. */
+  /**
+   * Covers all requested keys. If empty, the request only returns the leader's current revision or, with `spans`,
+   * announces that they are watched. Those may be unsorted and overlap, and any replica responds at once.
+   */
   readonly after: Positions
   /** The watched ranges, sorted and disjoint. */
   readonly spans: readonly KeySpan[]

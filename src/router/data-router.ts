@@ -54,6 +54,7 @@ import type {
   TxnRequest,
   TxnResponse,
   Watch,
+  WatchCallOptions,
   WatchRequest,
   WriteCallOptions,
   WriteResponse,
@@ -355,7 +356,7 @@ export class DataRouter implements StoreRouter {
     return undefined
   }
 
-  watch(request: WatchRequest, options: CallOptions = {}): Watch {
+  watch(request: WatchRequest, options: WatchCallOptions = {}): Watch {
     return this.#watches.watch(request, options)
   }
 

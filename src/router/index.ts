@@ -40,3 +40,4 @@ export type {
 } from './types.ts'
 
 export { tokenCoverage, tokenReaches, tokenRevision } from './watch/compare-tokens.ts'
+export { OVERSIZED_TOKEN } from './watch/watch-token.ts'

@@ -263,6 +263,11 @@ export interface WatchRequest {
   readonly previous: boolean
 }
 
+export interface WatchCallOptions extends CallOptions {
+  /** An event whose token would be longer gets one from which no watch can resume. */
+  readonly tokenCharsMax?: number
+}
+
 export interface WatchEvent {
   readonly type: 'put' | 'delete' | 'progress' | 'synced' | 'restart'
   readonly key?: Key
@@ -371,7 +376,7 @@ export interface Router {
    * watch gets another at least every 10 s. Fails with WATCH_COMPACTED if the history after `from` is gone, and throws
    * INVALID_ARGUMENT for a token of another range.
    */
-  watch(request: WatchRequest, options?: CallOptions): Watch
+  watch(request: WatchRequest, options?: WatchCallOptions): Watch
   /**
    * Takes a point-in-time snapshot, which can delay writes to the range by a few milliseconds. Rejects with NOT_READY
    * if the write barrier fails, and with OVERLOADED if a store has reached its snapshot limit.

@@ -4,7 +4,7 @@ import { playScenario } from './scenario.ts'
 import { playWorld } from './sim/play-world.ts'
 import { isRelevant, lineText, type TraceLine } from './sim/trace.ts'
 import { World } from './sim/world.ts'
-import { drawWorld, withComparisons, withDefaultRetention } from './sim/world-settings.ts'
+import { drawWorld, withComparisons, withDefaultRetention, withShortHistory } from './sim/world-settings.ts'
 import type { SimulationFailure, SimulationOptions, SimulationResult } from './simulation.ts'
 
 /** Milliseconds of virtual time in one tick: that of Raft's default. */
@@ -25,7 +25,7 @@ const TRACE_LEAD_MS = 20
 export async function simulate(options: SimulationOptions): Promise<SimulationResult> {
   const { seed, ticks = TICKS_DEFAULT, onLine } = options
   const plan = planFaults(seed, options.faults)
-  const settings = withDefaultRetention(withComparisons(drawWorld(seed, options)))
+  const settings = withShortHistory(withDefaultRetention(withComparisons(drawWorld(seed, options))))
   const play = async (live: ((line: TraceLine) => void) | undefined): Promise<World> => {
     const world = new World(settings, plan, live)
     await playWorld(world, () => playScenario(world, { faultMs: ticks * TICK_MS }))

@@ -82,9 +82,6 @@ test('an initial error is a normal response, and a later one is the final event'
     watch.fail(failure('NO_LEADER', true))
   }
   assert.match(await read(h, '/watch', /never/), /event: progress[\s\S]*event: failed\ndata: .*"code":"NO_LEADER"/)
-  const wide = { type: 'progress', token: 'x'.repeat(5_000) } as const
-  h.router.onWatch = (watch) => watch.say(wide)
-  assert.match(await read(h, '/watch', /never/), /event: failed\ndata: .*Watch fewer keys at once/)
   assert.equal((await h.ask('/watch', { method: 'HEAD' })).status, 200)
 })
 

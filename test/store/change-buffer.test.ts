@@ -7,6 +7,7 @@ import { test } from 'node:test'
 import fc from 'fast-check'
 import {
   type Change,
+  commonSpan,
   decodeChanges,
   type KeySpan,
   type Positions,
@@ -132,6 +133,53 @@ test('the cost of an up-to-date read does not depend on the history length', (t)
   assert.deepEqual([1, 20].map(accessesOfRead), [1, 1])
 })
 
+const KEY_C: KeySpan = { start: 'c', end: 'c\0' }
+
+function queryOf(span: KeySpan, revision: number, withPrevious = false): ChangeQuery {
+  return { ...EVERYTHING, spans: [span], withPrevious, after: [{ start: '', revision }] }
+}
+
+/** Appends changes of the key `z` until all earlier ones are evicted from a history of 12,000 bytes. */
+function evict(buffer: ChangeBuffer): void {
+  for (let i = 0; i < 8; i++) buffer.add(changeOf('z', buffer.revision + 1, 5_000), true)
+}
+
+test('the floor of a tracked span rises only with its own changes, until it lapses', () => {
+  const buffer = new ChangeBuffer(new ChangeHistory(12_000), ALL, 0)
+  const reached = (span: KeySpan): boolean[] => [0, 1].map((revision) => buffer.reaches(queryOf(span, revision)))
+  const tracked = [KEY_C, { start: 'd', end: 'f' }, { start: 'e', end: 'h' }]
+  buffer.track({ ...queryOf(ALL, 0), spans: tracked }, 0, { freeBytes: 1 << 20 })
+  buffer.track(queryOf({ start: 'm', end: 'n' }, 0), 0, { freeBytes: 100 })
+  buffer.add(changeOf('c', 1), true)
+  evict(buffer)
+  assert.deepEqual(reached(KEY_C), [false, true])
+  assert.deepEqual(reached({ start: 'd', end: 'h' }), [true, true])
+  assert.deepEqual(reached({ start: 'd', end: 'i' }), [false, false])
+  assert.deepEqual(reached({ start: 'm', end: 'n' }), [false, false])
+  buffer.track(queryOf(KEY_C, 0), 20, { freeBytes: 0 })
+  assert.ok(buffer.expireTracking(10) > 0)
+  assert.deepEqual([reached(KEY_C)[1], reached({ start: 'd', end: 'f' })[1]], [true, false])
+})
+
+test('an unknown previous value of another key does not reject a tracked span', () => {
+  const buffer = new ChangeBuffer(new ChangeHistory(1 << 20), ALL, 0)
+  buffer.keepPrevious(0)
+  buffer.track(queryOf(KEY_C, 0, true), 0, { freeBytes: 1 << 20 })
+  buffer.add(changeOf('z', 1), false)
+  assert.equal(buffer.reaches(queryOf(KEY_C, 0, true)), true)
+  buffer.add(changeOf('c', 2), false)
+  assert.equal(buffer.reaches(queryOf(KEY_C, 1, true)), false)
+})
+
+test('none of many overlapping spans survives the loss of a key that they share', () => {
+  const buffer = new ChangeBuffer(new ChangeHistory(12_000), ALL, 0)
+  const spans = Array.from({ length: 200 }, (_, i) => ({ start: `b${i}`, end: 'd' }))
+  buffer.track({ ...queryOf(ALL, 0), spans }, 0, { freeBytes: 1 << 20 })
+  buffer.add(changeOf('c', 1), true)
+  evict(buffer)
+  assert.ok(spans.every((span) => !buffer.reaches(queryOf(span, 0))))
+})
+
 /** A model shard with its buffer, range and revision counter. */
 interface Part {
   readonly buffer: ChangeBuffer
@@ -140,6 +188,7 @@ interface Part {
 }
 
 const KEYS = 'abcdefgh'.split('')
+const SPANS = KEYS.flatMap((start, i) => [`${start}\0`, KEYS[i + 2]].map((end): KeySpan => ({ start, end })))
 const step = fc.oneof(
   { weight: 12, arbitrary: fc.record({ kind: fc.constant('write' as const), key: fc.constantFrom(...KEYS) }) },
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('split' as const), key: fc.constantFrom(...KEYS) }) },
@@ -148,12 +197,14 @@ const step = fc.oneof(
     weight: 3,
     arbitrary: fc.record({ kind: fc.constant('read' as const), bytesMax: fc.constantFrom(1, 900, 1 << 20) }),
   },
+  { weight: 2, arbitrary: fc.record({ kind: fc.constant('track' as const), span: fc.constantFrom(...SPANS) }) },
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('restart' as const), at: fc.nat(7) }) },
 )
 
 test('across splits and merges, a reader sees each change exactly once or is told of compaction', () => {
   let served = 0
   let refused = 0
+  let servedByTracking = 0
   fc.assert(
     fc.property(
       fc.array(step, { minLength: 30, maxLength: 200 }),
@@ -185,6 +236,21 @@ test('across splits and merges, a reader sees each change exactly once or is tol
           }
           assert.deepEqual(seen, written)
         }
+        /** A reader of any span is served completely from the lowest position at which it is served at all. */
+        const readSpans = (): void => {
+          for (const { buffer, span: range, revision: present } of parts)
+            for (const span of SPANS.flatMap((each) => commonSpan(each, range) ?? [])) {
+              let revision = 0
+              while (revision < present && !buffer.reaches(queryOf(span, revision))) revision++
+              if (!buffer.reaches(queryOf(range, revision))) servedByTracking++
+              const changes = readAll(buffer, queryOf(span, revision), present).seen
+              for (const key of KEYS.filter((key) => commonSpan({ start: key, end: `${key}\0` }, span)))
+                assert.deepEqual(
+                  changes.flatMap((change) => (change.key === key ? change.revision : [])),
+                  written.get(key)?.filter((each) => each > revision),
+                )
+            }
+        }
         for (const each of steps) {
           if (each.kind === 'write') {
             const part = parts[partOf(each.key)] as Part
@@ -209,8 +275,11 @@ test('across splits and merges, a reader sees each change exactly once or is tol
           } else if (each.kind === 'restart') {
             const part = parts[each.at]
             part?.buffer.reset(part.span, part.revision)
+          } else if (each.kind === 'track') {
+            for (const { buffer } of parts) buffer.track(queryOf(each.span, 0), 0, { freeBytes: 1 << 20 })
           } else read(each.bytesMax)
         }
+        readSpans()
         read(1 << 20)
         for (const { buffer } of parts) buffer.close()
         assert.equal(history.bytes, 0)
@@ -219,4 +288,5 @@ test('across splits and merges, a reader sees each change exactly once or is tol
     { numRuns: scaled(100) },
   )
   assert.ok(served > 100 && refused > 10, `${served} queries were served, ${refused} rejected`)
+  assert.ok(servedByTracking > 0, 'no reader depended on a tracked span')
 })

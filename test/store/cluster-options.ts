@@ -22,6 +22,7 @@ export interface TestClusterOptions {
   readonly shards?: number
   readonly logBytes?: number
   readonly logIdleMs?: number
+  readonly watchHistoryBytes?: number
   readonly raft?: Partial<RaftSettings>
   /** Configures each store's data disk. By default, writes are durable immediately. */
   readonly disk?: (store: string) => MemoryDiskOptions

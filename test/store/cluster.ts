@@ -223,6 +223,7 @@ export class TestCluster {
       diskSpace: diskSpace === undefined ? undefined : async () => diskSpace(id),
       logLimits: { bytes: logBytes, idleMs: this.#options.logIdleMs ?? 60_000 },
       diskLimits: DISK_LIMITS_DEFAULT,
+      watchHistoryBytes: this.#options.watchHistoryBytes,
       onFatal,
     })
     transport.start({

@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto'
 import type { Key } from '../../shard-map/index.ts'
 import type { BulkResult } from '../../src/client/index.ts'
 import type { KeySpan } from '../../src/protocol/index.ts'
+import { OVERSIZED_TOKEN } from '../../src/router/index.ts'
 import { CliError, callData, EXIT, type Session, streamEvents } from '../cli/index.ts'
 import { asTransient, withRetries } from '../cli/retry.ts'
 import { sendBatch, throwFirstFailure, type Write } from './batches.ts'
@@ -113,12 +114,24 @@ export class ClusterConnection {
     } catch (error) {
       if (!lacksChangeStream(error) && !connection.signal.aborted) throw error
       const events = streamEvents(this.session.client, watchPath(span), undefined, connection.signal)
-      for await (const { type, id } of events) if (type === 'progress' && id !== undefined) return id
+      for await (const { type, id } of events) if (type === 'progress' && id !== undefined) return resumable(id, this)
       throw new CliError(EXIT.unavailable, 'UNAVAILABLE', `the watch of the ${this.name} ended before it started`)
     } finally {
       connection.abort()
     }
   }
+}
+
+/** Returns an event id. A transfer compares and stores positions, so it cannot use a watch that has none. */
+export function resumable(id: string, cluster: Pick<ClusterConnection, 'name'>): string {
+  if (id === OVERSIZED_TOKEN) throw tooManyShards(cluster)
+  return id
+}
+
+export function tooManyShards({ name }: Pick<ClusterConnection, 'name'>): CliError {
+  return new CliError(EXIT.failed, 'INVALID_ARGUMENT', `the ${name} has too many shards for one mirror`, [
+    'flotilla mirror FROM TO --prefix PREFIX    one for each of several prefixes',
+  ])
 }
 
 /** Converts the gateway's remaining TTL, which is in whole seconds, to an upper bound of the expiry time. */

@@ -8,7 +8,7 @@ import type { KeySpan } from '../../src/protocol/index.ts'
 import { CliError, EXIT, keyOf, type StreamedEvent, streamEvents } from '../cli/index.ts'
 import { asTransient, pause } from '../cli/retry.ts'
 import { ChangeStream, lacksChangeStream } from './change-stream.ts'
-import { type ClusterConnection, explainOldGateway, watchPath } from './cluster-connection.ts'
+import { type ClusterConnection, explainOldGateway, resumable, tooManyShards, watchPath } from './cluster-connection.ts'
 import { isUserKey } from './keys.ts'
 
 export interface KeyChange {
@@ -185,17 +185,14 @@ export class KeyStream {
       const name = keyOf({ key, ...(keyEncoding === undefined ? {} : { keyEncoding }) })
       if (isUserKey(name)) this.#changed({ key: name, revision, isExpired: expired === true })
     }
-    this.#position = id ?? this.#position
+    if (id !== undefined) this.#position = resumable(id, this.#cluster)
     this.#lastEventMs = this.#cluster.session.context.clock.nowMs()
     if (type === 'progress') this.#isCurrent = true
   }
 }
 
-function explained(error: CliError, { name }: ClusterConnection): CliError {
-  // Gateways up to 0.2.0 send no reason.
-  if (error.reason === 'too-many-shards' || error.message.includes('more shards than'))
-    return new CliError(EXIT.failed, error.code, `the ${name} has too many shards for one mirror`, [
-      'flotilla mirror FROM TO --prefix PREFIX    one for each of several prefixes',
-    ])
-  return error
+function explained(error: CliError, cluster: ClusterConnection): CliError {
+  // Gateways up to 0.6.0 end such a watch, and those up to 0.2.0 send no reason.
+  const isTooWide = error.reason === 'too-many-shards' || error.message.includes('more shards than')
+  return isTooWide ? tooManyShards(cluster) : error
 }

@@ -81,8 +81,8 @@ export function follow(client: Client, world: World, path: string, follower: Fol
         // Reconnect after any operational error. The session reports authentication failures.
         if (!(error instanceof Failure) && !(error instanceof DOMException) && !(error instanceof TypeError))
           throw error
-        // The resume position has been compacted, so continue from the present.
-        if (error instanceof Failure && error.status === 410) lastId = ''
+        // The resume position has been compacted or did not fit in an id, so continue from the present.
+        if (error instanceof Failure && (error.status === 410 || error.status === 400)) lastId = ''
       })
       .finally(() => {
         if (over.signal.aborted) return

@@ -51,7 +51,7 @@ export type ErrorCode =
  * Machine-readable refinements of an error code. Older releases send none.
  *
  * - `upgrade-required`: a store does not support the request because it runs an older release.
- * - `too-many-shards`: the resume token of a watch does not fit in an HTTP event id.
+ * - `too-many-shards`: a watch cannot be resumed, because its token did not fit in an HTTP event id.
  * - `format-pending`: the request needs a cluster format that not all stores have adopted yet.
  * - `not-an-integer`: an increment found a value that is not a decimal safe integer.
  * - `out-of-range`: the result of an increment would violate `min` or `max`, or not be a safe integer.

@@ -21,6 +21,7 @@ import {
 } from '../../protocol/index.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import { type PollRequest, type PollResult, pollChanges } from './poll-changes.ts'
+import { SpanAnnouncer } from './span-announcer.ts'
 import { SubscriberGroup, type Subscription } from './subscriber-group.ts'
 
 /** Callbacks into the hub, which manages all feeds. */
@@ -46,6 +47,7 @@ const POSITIONS_MAX = 64
 
 export class ShardFeed {
   readonly shard: Shard
+  readonly announcer: SpanAnnouncer
   readonly #withPrevious: boolean
   readonly #context: RoutingContext
   readonly #hooks: FeedHooks
@@ -84,6 +86,7 @@ export class ShardFeed {
     this.#hooks = hooks
     this.#liveNumber = hooks.newNumber()
     this.#behindNumber = hooks.newNumber()
+    this.announcer = new SpanAnnouncer(context, shard, this.#live, hooks.newNumber(), withPrevious)
   }
 
   get isOver(): boolean {
@@ -190,7 +193,7 @@ export class ShardFeed {
       const lowest = lowestWithin(subscription.watcher.positions, subscription.span)
       if (this.#at.length === 0) this.#at = [{ start, revision: lowest }]
       this.#at = changeWithin(this.#at, subscription.span, (revision) => Math.min(revision, lowest), this.shard.end)
-      this.#live.add(subscription)
+      if (this.#live.add(subscription)) this.announcer.add(subscription.span)
     }
     this.#joining = []
     if (this.#at.length > POSITIONS_MAX) this.#at = [{ start, revision: lowestWithin(this.#at, this.shard) }]

@@ -5,11 +5,12 @@ import {
   type ChangesSection,
   commonSpan,
   decodeChanges,
+  InterestIndex,
   type KeySpan,
   positionAt,
+  positionsWithin,
 } from '../../protocol/index.ts'
-import { InterestIndex } from './interest-index.ts'
-import type { Watcher } from './watcher.ts'
+import { bytesOfChanges, type Watcher } from './watcher.ts'
 
 /** One watch's subscription to one shard. */
 export interface Subscription {
@@ -30,9 +31,14 @@ export class SubscriberGroup {
     return this.#index.spans(LIMITS.changesSpansMax)
   }
 
-  add(subscription: Subscription): void {
+  get distinctSpans(): readonly KeySpan[] {
+    return this.#index.distinctSpans
+  }
+
+  /** Returns whether no other subscription has the same span. */
+  add(subscription: Subscription): boolean {
     this.#subscriptions.add(subscription)
-    this.#index.add(subscription.span, subscription)
+    return this.#index.add(subscription.span, subscription)
   }
 
   remove(subscription: Subscription): void {
@@ -46,26 +52,38 @@ export class SubscriberGroup {
   deliver(section: ChangesSection): readonly Subscription[] | undefined {
     const changes = decodeChanges(section.changes)
     if (changes === undefined) return undefined
-    const wanted = new Map<Subscription, Change[]>()
+    // Subscriptions of the same span share one list, so the work is not the product of changes and watches.
+    const wanted = new Map<ReadonlySet<Subscription>, Change[]>()
     for (const change of changes) {
       let own: Change | undefined
-      this.#index.find(change.key, (subscription) => {
-        if (change.revision <= positionAt(subscription.watcher.positions, change.key)) return
+      this.#index.find(change.key, (subscriptions) => {
         own ??= copyOf(change)
-        const list = wanted.get(subscription)
-        if (list === undefined) wanted.set(subscription, [own])
+        const list = wanted.get(subscriptions)
+        if (list === undefined) wanted.set(subscriptions, [own])
         else list.push(own)
       })
     }
     const full: Subscription[] = []
-    for (const [subscription, list] of wanted) {
-      const span = commonSpan(section, subscription.span)
-      if (span === undefined || subscription.watcher.take(span, list)) continue
-      this.remove(subscription)
-      full.push(subscription)
+    for (const [subscriptions, list] of wanted) {
+      const bytes = bytesOfChanges(list)
+      for (const subscription of subscriptions) {
+        const span = commonSpan(section, subscription.span)
+        const unseen = unseenBy(subscription, list)
+        if (span === undefined || unseen.length === 0) continue
+        if (!subscription.watcher.take(span, unseen, unseen === list ? bytes : bytesOfChanges(unseen)))
+          full.push(subscription)
+      }
     }
+    for (const subscription of full) this.remove(subscription)
     return full
   }
+}
+
+/** `changes` must be in revision order. */
+function unseenBy({ watcher: { positions }, span }: Subscription, changes: readonly Change[]): readonly Change[] {
+  const first = changes[0]?.revision ?? 0
+  if (positionsWithin(positions, span).every(({ revision }) => revision < first)) return changes
+  return changes.filter(({ key, revision }) => revision > positionAt(positions, key))
 }
 
 /** Copies a change, so that a slow watcher does not keep the whole reply in memory. */

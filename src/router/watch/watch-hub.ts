@@ -16,13 +16,13 @@ import {
   UNREAD,
 } from '../../protocol/index.ts'
 import type { RoutingContext } from '../routing-context.ts'
-import type { CallOptions, Watch, WatchRequest } from '../types.ts'
+import type { Watch, WatchCallOptions, WatchRequest } from '../types.ts'
 import { partsOf } from './compare-tokens.ts'
 import { InitialScan } from './initial-scan.ts'
 import { ShardFeed } from './shard-feed.ts'
 import type { Subscription } from './subscriber-group.ts'
 import { Timetable } from './timetable.ts'
-import { decodeToken } from './watch-token.ts'
+import { decodeToken, OVERSIZED_TOKEN } from './watch-token.ts'
 import { type QueueBudget, Watcher } from './watcher.ts'
 
 const TICK_MS = 250
@@ -89,8 +89,8 @@ export class WatchHub {
     return this.#watches.size
   }
 
-  watch(request: WatchRequest, options: CallOptions): Watch {
-    const { timeoutMs = LIMITS.requestTimeoutMsDefault, memory } = options
+  watch(request: WatchRequest, options: WatchCallOptions): Watch {
+    const { timeoutMs = LIMITS.requestTimeoutMsDefault } = options
     const signal = withoutListenerLimit(options.signal)
     const positions = startPositionsOf(request)
     const nowMs = this.#context.clock.nowMs()
@@ -107,7 +107,7 @@ export class WatchHub {
           if (this.#notified.push(updated) === 1) this.#context.clock.soon(() => this.#callListeners())
         },
       },
-      memory,
+      options,
     )
     const abort = (): void => watcher.fail(errorValue('ABORTED', 'the watch was aborted'))
     const state: WatchState = {
@@ -392,9 +392,10 @@ export class WatchHub {
       } else state.step = this.#quiet.put(state, nowMs + TICK_MS)
     }
     for (const [name, feed] of this.#feeds) {
-      if (!feed.isOver && !feed.isIdle) continue
-      feed.close()
-      this.#feeds.delete(name)
+      if (feed.isOver || feed.isIdle) {
+        feed.close()
+        this.#feeds.delete(name)
+      } else feed.announcer.tick(nowMs)
     }
     if (this.#watches.size + this.#feeds.size > 0) this.#timer = clock.after(TICK_MS, () => this.#tick())
   }
@@ -435,6 +436,12 @@ function hasAllReports({ watcher: { positionSentMs }, subscriptions }: WatchStat
 /** The starting positions, or undefined to start at the current revisions. */
 function startPositionsOf(request: WatchRequest): Positions | undefined {
   const { start, end, from, initial } = request
+  if (from === OVERSIZED_TOKEN) {
+    const message = 'the watch cannot be resumed, because it covers more shards than one event id can name'
+    const hint =
+      'Start it again with initial=true. To resume a watch, watch fewer keys at once, or use the client over NATS.'
+    throw new FlotillaError(errorValue('INVALID_ARGUMENT', message, { reason: 'too-many-shards', hint }))
+  }
   if (from !== undefined) {
     const positions = decodeToken({ start, end }, from)
     if (positions !== undefined) return positions

@@ -11,6 +11,12 @@ import { type Key, keyFromBytes, keyToBytes } from '../../../shard-map/index.ts'
 import { fnv1a, LIMITS } from '../../base/index.ts'
 import type { KeySpan, Position, Positions } from '../../protocol/index.ts'
 
+/**
+ * Stands for a token that is too long for its consumer. No release decodes it, so resuming from it fails. An earlier
+ * token in its place would repeat changes, and shortened boundaries could skip some.
+ */
+export const OVERSIZED_TOKEN = 'too-many-shards'
+
 const FORMAT = 1
 const HEADER_BYTES = 5
 /** The initial buffer size, enough for almost all tokens. */

@@ -3,7 +3,7 @@
  * later catches up from its own position. It is independent of shards and stores.
  */
 import { type Key, keySuccessor } from '../../../shard-map/index.ts'
-import { LIMITS, type Reservation } from '../../base/index.ts'
+import { LIMITS } from '../../base/index.ts'
 import {
   bytesOfItems,
   type Change,
@@ -16,9 +16,9 @@ import {
   raiseWithin,
   UNREAD,
 } from '../../protocol/index.ts'
-import type { Watch, WatchEvent, WatchRequest } from '../types.ts'
+import type { Watch, WatchCallOptions, WatchEvent, WatchRequest } from '../types.ts'
 import { WatchMemory } from './watch-memory.ts'
-import { encodeToken } from './watch-token.ts'
+import { encodeToken, OVERSIZED_TOKEN } from './watch-token.ts'
 
 /** Events queued together, with the preceding positions from which their tokens are derived. */
 type Batch =
@@ -58,6 +58,12 @@ export interface WatcherHooks {
   closed(watcher: Watcher): void
 }
 
+export function bytesOfChanges(changes: readonly Change[]): number {
+  let bytes = 0
+  for (const { key, value, previous } of changes) bytes += key.length + (value?.length ?? 0) + (previous?.length ?? 0)
+  return bytes
+}
+
 export class Watcher implements Watch {
   readonly range: KeySpan
   readonly request: WatchRequest
@@ -68,6 +74,7 @@ export class Watcher implements Watch {
   readonly #hooks: WatcherHooks
   readonly #budget: QueueBudget
   readonly #memory: WatchMemory | undefined
+  readonly #tokenCharsMax: number
   #queue: Batch[] = []
   #bytes = 0
   /** Set if a progress event must follow the queued events. */
@@ -82,7 +89,7 @@ export class Watcher implements Watch {
     budget: QueueBudget,
     nowMs: number,
     hooks: WatcherHooks,
-    memory?: Reservation,
+    { memory, tokenCharsMax = Number.POSITIVE_INFINITY }: WatchCallOptions,
   ) {
     this.range = { start: request.start, end: request.end }
     this.request = request
@@ -90,6 +97,7 @@ export class Watcher implements Watch {
     this.positionSentMs = nowMs
     this.#budget = budget
     this.#hooks = hooks
+    this.#tokenCharsMax = tokenCharsMax
     this.#memory =
       memory && new WatchMemory(memory, (isGranted) => (isGranted ? hooks.drained(this) : this.fail(memoryExhausted())))
   }
@@ -111,9 +119,7 @@ export class Watcher implements Watch {
   // ---- Producer side ----
 
   /** Queues a span's changes in revision order. Returns false, and queues none, if they do not fit. */
-  take(span: KeySpan, changes: readonly Change[]): boolean {
-    let bytes = 0
-    for (const { key, value, previous } of changes) bytes += key.length + (value?.length ?? 0) + (previous?.length ?? 0)
+  take(span: KeySpan, changes: readonly Change[], bytes: number): boolean {
     if (!this.#hasRoom(bytes) || this.#memory?.tryReserve(bytes) === false) return false
     this.#add({ kind: 'changes', before: this.positions, span, changes }, bytes)
     this.advance(span, changes[changes.length - 1]?.revision ?? UNREAD)
@@ -252,6 +258,12 @@ export class Watcher implements Watch {
   }
 
   #eventsOf(batch: Batch): WatchEvent[] {
+    let token = ''
+    // An oversized token is costly to build, so the rest of the batch does not try again.
+    const tokenAfter = (before: Positions, span: KeySpan, revision: number): string => {
+      if (token !== OVERSIZED_TOKEN) token = this.#token(raiseWithin(before, span, revision, this.range.end))
+      return token
+    }
     switch (batch.kind) {
       case 'changes':
         return batch.changes.map((change) => {
@@ -260,7 +272,7 @@ export class Watcher implements Watch {
             type: value === undefined ? 'delete' : 'put',
             key,
             revision,
-            token: this.#token(raiseWithin(batch.before, batch.span, revision, this.range.end)),
+            token: tokenAfter(batch.before, batch.span, revision),
             ...(value === undefined ? {} : { value }),
             ...(this.request.previous && previous !== undefined ? { previous } : {}),
             ...(isExpired ? { expired: true } : {}),
@@ -275,7 +287,7 @@ export class Watcher implements Watch {
             key,
             value,
             revision,
-            token: this.#token(raiseWithin(batch.before, listed, batch.revision, this.range.end)),
+            token: tokenAfter(batch.before, listed, batch.revision),
           }
         })
       case 'note':
@@ -284,6 +296,7 @@ export class Watcher implements Watch {
   }
 
   #token(positions: Positions): string {
-    return encodeToken(this.range, positions)
+    const token = encodeToken(this.range, positions)
+    return token.length > this.#tokenCharsMax ? OVERSIZED_TOKEN : token
   }
 }

@@ -13,17 +13,15 @@ import {
   ChangeScan,
   type ChangesRequest,
   type ChangesSection,
-  changeWithin,
   commonSpan,
   encodeChange,
   encodeExpiry,
   type KeySpan,
   lowestWithin,
-  type Positions,
   positionAt,
-  positionsWithin,
 } from '../../protocol/index.ts'
 import type { BlockHolder, ChangeBlock, ChangeHistory } from './change-history.ts'
+import { Floors, NEVER, type TrackingBudget } from './floors.ts'
 
 /** A block and the key range in it that belongs to this shard. Its other keys belong to shards that were split off. */
 interface Run {
@@ -43,8 +41,6 @@ export interface ChangePage {
   readonly isEmpty: boolean
 }
 
-/** The floor of a range for which nothing is retained. */
-const NEVER = Number.POSITIVE_INFINITY
 const NOTHING = new Uint8Array(0)
 
 export class ChangeBuffer implements BlockHolder {
@@ -53,9 +49,9 @@ export class ChangeBuffer implements BlockHolder {
   #span: KeySpan
   #runs: Run[] = []
   /** Per key range, the revision above which the history is complete. */
-  #floors: Positions
+  #floors: Floors
   /** The floors for previous values; `NEVER` where they are not retained. */
-  #previousFloors: Positions
+  #previousFloors: Floors
   #revision: number
   /** The revision of a scheduled compaction. */
   #compactAt = NEVER
@@ -65,8 +61,8 @@ export class ChangeBuffer implements BlockHolder {
     this.#history = history
     this.#span = { start: span.start, end: span.end }
     this.#revision = revision
-    this.#floors = [{ start: span.start, revision }]
-    this.#previousFloors = [{ start: span.start, revision: NEVER }]
+    this.#floors = new Floors(span, revision)
+    this.#previousFloors = new Floors(span, NEVER)
   }
 
   // Retention
@@ -77,21 +73,27 @@ export class ChangeBuffer implements BlockHolder {
   }
 
   get keepsPrevious(): boolean {
-    return this.#previousFloors.some(({ revision }) => revision !== NEVER)
+    return this.#previousFloors.isRetained
   }
 
   /** Also retains previous values for changes after `revision`. */
   keepPrevious(revision: number): void {
-    this.#previousFloors = changeWithin(
-      this.#previousFloors,
-      this.#span,
-      (floor) => (floor === NEVER ? revision : floor),
-      this.#span.end,
-    )
+    this.#previousFloors.begin(revision)
   }
 
   forgetPrevious(): void {
-    this.#previousFloors = [{ start: this.#span.start, revision: NEVER }]
+    this.#previousFloors = new Floors(this.#span, NEVER)
+  }
+
+  /** Keeps the loss of other keys' changes from rejecting the readers of these spans. */
+  track({ spans, withPrevious }: ChangeQuery, nowMs: number, budget: TrackingBudget): void {
+    const floors = withPrevious ? this.#previousFloors : this.#floors
+    for (const span of spans) floors.track(span, nowMs, budget)
+  }
+
+  /** Stops tracking the spans that were last renewed before `oldestMs`, and returns the memory of the others. */
+  expireTracking(oldestMs: number): number {
+    return this.#floors.expire(oldestMs) + this.#previousFloors.expire(oldestMs)
   }
 
   /**
@@ -102,7 +104,7 @@ export class ChangeBuffer implements BlockHolder {
     const bytes = encodeChange(change)
     const { key, revision } = change
     this.#append(dueMs === undefined ? bytes : Buffer.concat([bytes, encodeExpiry(key, revision, dueMs)]), revision)
-    if (!isPreviousKnown && this.keepsPrevious) this.#raisePrevious(this.#span, revision)
+    if (!isPreviousKnown && this.keepsPrevious) this.#previousFloors.lose(this.#span, revision, [change])
   }
 
   /** Appends the new expiry times of the keys that one command has touched. */
@@ -130,8 +132,8 @@ export class ChangeBuffer implements BlockHolder {
     this.close()
     this.#revision = revision
     this.#span = { start: span.start, end: span.end }
-    this.#floors = [{ start: span.start, revision }]
-    this.#previousFloors = [{ start: span.start, revision: keepsPrevious ? revision : NEVER }]
+    this.#floors = new Floors(span, revision)
+    this.#previousFloors = new Floors(span, keepsPrevious ? revision : NEVER)
   }
 
   /** Schedules a compaction up to a revision to which the counter is about to jump, which ends all current watches. */
@@ -144,8 +146,8 @@ export class ChangeBuffer implements BlockHolder {
     const revision = this.#compactAt
     if (present < revision) return
     this.#compactAt = NEVER
-    this.#floors = changeWithin(this.#floors, this.#span, (floor) => Math.max(floor, revision), this.#span.end)
-    this.#raisePrevious(this.#span, revision)
+    this.#floors = this.#floors.compacted(revision)
+    this.#previousFloors = this.#previousFloors.compacted(revision)
   }
 
   /** Releases all blocks. */
@@ -167,11 +169,10 @@ export class ChangeBuffer implements BlockHolder {
   /** Restricts the history to the range that remains after a split. */
   shrink(part: KeySpan): void {
     const runs = this.#runs
-    const whole = { floors: this.#floors, previousFloors: this.#previousFloors }
     this.#runs = []
     this.#span = { start: part.start, end: part.end }
-    this.#floors = positionsWithin(whole.floors, part)
-    this.#previousFloors = positionsWithin(whole.previousFloors, part)
+    this.#floors = this.#floors.within(part)
+    this.#previousFloors = this.#previousFloors.within(part)
     for (const { block, span } of runs) {
       const common = commonSpan(span, part)
       if (common !== undefined) this.#retain(block, common)
@@ -188,8 +189,8 @@ export class ChangeBuffer implements BlockHolder {
     const last = this.#runs[this.#runs.length - 1]
     if (last !== undefined) last.block.isSealed = true
     this.#span = { start: this.#span.start, end: right.#span.end }
-    this.#floors = joined(this.#floors, right.#floors)
-    this.#previousFloors = joined(this.#previousFloors, right.#previousFloors)
+    this.#floors = this.#floors.joined(right.#floors)
+    this.#previousFloors = this.#previousFloors.joined(right.#previousFloors)
     for (const { block, span } of right.#runs) {
       block.isSealed = true
       this.#retain(block, span)
@@ -201,8 +202,8 @@ export class ChangeBuffer implements BlockHolder {
 
   #takeOver(other: ChangeBuffer, part: KeySpan): void {
     this.#compactAt = other.#compactAt
-    this.#floors = positionsWithin(other.#floors, part)
-    this.#previousFloors = positionsWithin(other.#previousFloors, part)
+    this.#floors = other.#floors.within(part)
+    this.#previousFloors = other.#previousFloors.within(part)
     for (const { block, span } of other.#runs) {
       const common = commonSpan(span, part)
       if (common === undefined) continue
@@ -226,40 +227,17 @@ export class ChangeBuffer implements BlockHolder {
   dropped(block: ChangeBlock): void {
     for (const run of this.#runs) {
       if (run.block !== block) continue
-      this.#floors = changeWithin(
-        this.#floors,
-        run.span,
-        (floor) => Math.max(floor, block.lastRevision),
-        this.#span.end,
-      )
-      this.#raisePrevious(run.span, block.lastRevision)
+      for (const floors of [this.#floors, this.#previousFloors])
+        floors.lose(run.span, block.lastRevision, changesOf(run))
     }
     this.#runs = this.#runs.filter((run) => run.block !== block)
   }
 
-  #raisePrevious(span: KeySpan, revision: number): void {
-    this.#previousFloors = changeWithin(
-      this.#previousFloors,
-      span,
-      (floor) => Math.max(floor, revision),
-      this.#span.end,
-    )
-  }
-
   // Reading
 
-  /** Whether all changes after the requested positions are retained. A position equal to the floor qualifies. */
+  /** Whether all changes of the requested spans after the requested positions are retained. */
   reaches({ after, spans, withPrevious }: ChangeQuery): boolean {
-    const floors = withPrevious ? this.#previousFloors : this.#floors
-    const lowest = lowestWithin(after, this.#span)
-    // Fast path for waiting polls, which are checked after every write.
-    if (floors.every(({ revision }) => revision <= lowest)) return true
-    return spans.every((span) =>
-      floors.every(({ start, revision }, index) => {
-        const part = commonSpan(span, { start, end: floors[index + 1]?.start })
-        return part === undefined || lowestWithin(after, part) >= revision
-      }),
-    )
+    return (withPrevious ? this.#previousFloors : this.#floors).reaches(after, spans)
   }
 
   /** Returns the changes after the requested positions, up to the current revision `present`. Requires `reaches`. */
@@ -364,6 +342,15 @@ class Section {
   }
 }
 
+function* changesOf({ block, span }: Run): Generator<Pick<Change, 'key' | 'revision'>> {
+  const scan = new ChangeScan()
+  for (let at = 0; at < block.used; at = scan.end) {
+    scan.read(block.bytes, at)
+    const { key, revision } = scan
+    if (isWithin(key, span)) yield { key, revision }
+  }
+}
+
 function pageOf(parts: readonly Section[], more: boolean): ChangePage {
   const sections = parts.map((part) => part.finish())
   return { sections, more, isEmpty: sections.every(({ changes }) => changes.length === 0) }
@@ -385,10 +372,4 @@ function isWanted(key: Key, spans: readonly KeySpan[]): boolean {
     else return true
   }
   return false
-}
-
-function joined(left: Positions, right: Positions): Positions {
-  const [first] = right
-  // Adjacent ranges with the same floor are coalesced.
-  return left[left.length - 1]?.revision === first?.revision ? [...left, ...right.slice(1)] : [...left, ...right]
 }

@@ -62,6 +62,7 @@ export class ChangeHistory {
   #blocks: ChangeBlock[] = []
   #bytes = 0
   #dropped = 0
+  #openedBytes = 0
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax
@@ -69,6 +70,11 @@ export class ChangeHistory {
 
   get bytes(): number {
     return this.#bytes
+  }
+
+  /** How often the whole pool has been written, as a fraction that only grows. */
+  get turnover(): number {
+    return this.#openedBytes / this.#bytesMax
   }
 
   /** The number of evicted blocks. */
@@ -83,6 +89,7 @@ export class ChangeHistory {
     const block = new ChangeBlock(size)
     this.#blocks.push(block)
     this.#bytes += size
+    this.#openedBytes += size
     return block
   }
 

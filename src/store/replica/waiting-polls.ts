@@ -1,4 +1,4 @@
-import type { ChangesRequest, Positions } from '../../protocol/index.ts'
+import type { ChangesRequest, KeySpan } from '../../protocol/index.ts'
 import type { Call } from './call.ts'
 
 /** A long-poll request that waits at a replica for changes. `ChangePolls` re-evaluates it after entries are applied. */
@@ -7,8 +7,10 @@ export interface WaitingPoll {
   readonly request: ChangesRequest
   /** When to respond even if nothing has changed. */
   readonly dueMs: number
-  /** The requested positions, advanced past changes that did not match. */
-  after: Positions
+  /** The turnover of the store's change history when the poll arrived. */
+  readonly turnover: number
+  /** The shard's range, and a revision beyond the requested positions through which no change has matched. */
+  passed: (KeySpan & { readonly revision: number }) | undefined
 }
 
 export class WaitingPolls {

@@ -3,11 +3,14 @@
  * an empty response after its wait time. An empty response is confirmed like a linearizable read; otherwise a replica
  * that was removed without noticing would report "no changes" forever.
  *
+ * A waiting poll passes over the changes of other keys. It reports how far it has come before it is redirected, and
+ * whenever a part of the history has been replaced, so that the router's position is one that other replicas can serve.
+ *
  * At the leader, each poll also starts or renews history retention on all replicas (see `ChangeRetention`).
  */
 import { type Clock, FORMAT_WATCH, type FormatsInUse, LIMITS } from '../../base/index.ts'
 import { encodeKvCommand } from '../../machine/index.ts'
-import { type ChangesRequest, type ErrorValue, errorValue, type Reply } from '../../protocol/index.ts'
+import { type ChangesRequest, type ErrorValue, errorValue, lowestWithin, type Reply } from '../../protocol/index.ts'
 import { type Call, LocalCall, respondWithError } from '../replica/call.ts'
 import { draining, frozenForMerge, notLeader, notReady, replicaReplaced, staleEpoch } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -16,6 +19,10 @@ import { type ChangeRetention, RENEW_MS } from './change-retention.ts'
 
 /** Timeout for committing and applying a `watched` entry. */
 const PROPOSAL_MS = 5_000
+/** A waiting poll reports its position once this share of the store's history has been written. */
+const REPORT_TURNOVER = 1 / 8
+/** A poll with more spans may have combined some across gaps. Those differ from poll to poll, and are not tracked. */
+const EXACT_SPANS_MAX = LIMITS.changesSpansMax / 2
 
 export interface ChangePollsOptions {
   readonly clock: Clock
@@ -46,6 +53,10 @@ export class ChangePolls {
 
   /** `request` must be the request of `call`, and `replica` must belong to a data shard. */
   submit(replica: Replica, call: Call, request: ChangesRequest): void {
+    if (request.after.length === 0 && request.spans.length > 0) {
+      this.#acceptAnnouncement(replica, call, request)
+      return
+    }
     this.#supersede(replica, request.feed)
     const rejection =
       validatePoll(replica, request) ??
@@ -54,12 +65,26 @@ export class ChangePolls {
       respondWithError(call, rejection)
       return
     }
+    const { retention } = this.#options
+    // Only the polls of live watches wait. The span of an initial scan differs with every page.
+    if (request.waitMs > 0 && request.spans.length <= EXACT_SPANS_MAX) retention.track(replica, request)
     const dueMs = call.arrivedMs + Math.min(request.waitMs, LIMITS.changesWaitMsMax)
-    const poll: WaitingPoll = { call, request, dueMs, after: request.after }
+    const poll: WaitingPoll = { call, request, dueMs, turnover: retention.history.turnover, passed: undefined }
     if (this.#tryComplete(replica, poll)) return
     replica.polls ??= new WaitingPolls()
     replica.polls.add(poll)
     this.#polled.add(replica)
+  }
+
+  #acceptAnnouncement(replica: Replica, call: Call, request: ChangesRequest): void {
+    const rejection =
+      validatePoll(replica, request) ?? (retains(replica, request) ? undefined : notReady(replica.group, NOT_RETAINED))
+    if (rejection !== undefined) {
+      respondWithError(call, rejection)
+      return
+    }
+    this.#options.retention.track(replica, request)
+    call.respond({ kind: 'changes', more: false, sections: [] })
   }
 
   /** Re-evaluates the replica's polls if its applied index has advanced. */
@@ -71,7 +96,7 @@ export class ChangePolls {
 
   /** Completes a poll whose ReadIndex round has been confirmed. Called by `ReadServer`. */
   serve(replica: Replica, call: Call, request: ChangesRequest): void {
-    const poll: WaitingPoll = { call, request, dueMs: 0, after: request.after }
+    const poll: WaitingPoll = { call, request, dueMs: 0, turnover: 0, passed: undefined }
     if (!this.#tryComplete(replica, poll, true)) respondWithError(call, notReady(replica.group, NOT_RETAINED))
   }
 
@@ -79,7 +104,7 @@ export class ChangePolls {
   sweep(nowMs: number): void {
     for (const replica of this.#polled) {
       this.#removeCompleted(replica, (poll) => {
-        if (poll.dueMs > nowMs) return false
+        if (poll.dueMs > nowMs) return this.#reportIfDue(poll)
         if (replica.changes !== undefined) return this.#confirm(replica, poll)
         if (poll.call.deadlineMs > nowMs) return false
         respondWithError(poll.call, notReady(replica.group, NOT_RETAINED))
@@ -106,10 +131,14 @@ export class ChangePolls {
   }
 
   #rejectAll(replica: Replica, error: ErrorValue): void {
-    this.#removeCompleted(replica, ({ call }) => {
-      respondWithError(call, error)
+    this.#removeCompleted(replica, (poll) => {
+      rejectPoll(poll, error)
       return true
     })
+  }
+
+  #reportIfDue(poll: WaitingPoll): boolean {
+    return this.#options.retention.history.turnover - poll.turnover >= REPORT_TURNOVER && reportPosition(poll)
   }
 
   #removeCompleted(replica: Replica, hasResponse: (poll: WaitingPoll) => boolean): void {
@@ -134,14 +163,15 @@ export class ChangePolls {
    * applied everything committed before the poll arrived.
    */
   #tryComplete(replica: Replica, poll: WaitingPoll, isConfirmed = false): boolean {
-    const { call, request, after } = poll
+    const { call, request } = poll
+    const after = poll.passed === undefined ? request.after : [poll.passed]
     const { changes, group, machine } = replica
     const rejection = validatePoll(replica, request)
     if (rejection !== undefined) {
-      respondWithError(call, rejection)
+      rejectPoll(poll, rejection)
       return true
     }
-    const isRetained = changes !== undefined && (!request.withPrevious || changes.keepsPrevious)
+    const isRetained = changes !== undefined && retains(replica, request)
     // Wait for the `watched` entry that the leader has proposed.
     if (!isRetained && replica.isLeader) return false
     if (!isRetained && after.length === 0) {
@@ -153,13 +183,8 @@ export class ChangePolls {
     const present = machine.revision ?? 0
     changes?.compactIfDue(present)
     if (!isRetained || (after.length > 0 && !changes.reaches(query))) {
-      respondWithError(
-        call,
-        errorValue(
-          'WATCH_COMPACTED',
-          `this replica of shard ${group} does not retain changes back to the requested revision`,
-        ),
-      )
+      const message = `this replica of shard ${group} does not retain changes back to the requested revision`
+      rejectPoll(poll, errorValue('WATCH_COMPACTED', message))
       return true
     }
     if (after.length > 0) {
@@ -169,13 +194,15 @@ export class ChangePolls {
         return true
       }
       // No change matched, so the next evaluation can start here.
-      poll.after = [{ start: replica.shard.start, revision: present }]
+      const { shard } = replica
+      if (present > lowestWithin(after, shard)) poll.passed = { start: shard.start, end: shard.end, revision: present }
     } else if (isConfirmed) {
       const { start, end } = replica.shard
       call.respond({ kind: 'changes', more: false, sections: [{ start, end, revision: present, changes: NOTHING }] })
       return true
     }
-    return (after.length === 0 || this.#options.clock.nowMs() >= poll.dueMs) && this.#confirm(replica, poll)
+    const isDue = after.length === 0 || this.#options.clock.nowMs() >= poll.dueMs
+    return isDue ? this.#confirm(replica, poll) : this.#reportIfDue(poll)
   }
 
   /** Confirms that nothing has changed: immediately under a lease, otherwise through a ReadIndex round. */
@@ -213,6 +240,25 @@ export class ChangePolls {
 
 const NOTHING = new Uint8Array(0)
 const NOT_RETAINED = 'this shard does not retain a change history yet'
+
+function retains({ changes }: Replica, { withPrevious }: ChangesRequest): boolean {
+  return changes !== undefined && (!withPrevious || changes.keepsPrevious)
+}
+
+/**
+ * Completes a poll with its position, if that has advanced. `more` says that the position need not be the newest, so it
+ * requires no confirmation, and the router polls again.
+ */
+function reportPosition({ call, passed }: WaitingPoll): boolean {
+  if (passed === undefined) return false
+  call.respond({ kind: 'changes', more: true, sections: [{ ...passed, changes: NOTHING }] })
+  return true
+}
+
+/** A poll that has advanced reports its position instead. The router's next poll receives the error. */
+function rejectPoll(poll: WaitingPoll, error: ErrorValue): void {
+  if (!reportPosition(poll)) respondWithError(poll.call, error)
+}
 
 function validatePoll(replica: Replica, { rangeEpoch }: ChangesRequest): ErrorValue | undefined {
   const { group, shard, merging, successors, leaderStore } = replica

@@ -3,14 +3,17 @@
  * entry starts or renews retention on all replicas of a shard. Each replica lets it lapse by its own clock.
  */
 import { type Clock, LIMITS, type Timer } from '../../base/index.ts'
-import { ChangeBuffer } from '../changes/change-buffer.ts'
+import { ChangeBuffer, type ChangeQuery } from '../changes/change-buffer.ts'
 import { ChangeHistory } from '../changes/change-history.ts'
+import type { TrackingBudget } from '../changes/floors.ts'
 import type { Replica } from '../replica/replica.ts'
 
 /** Retention period after the last `watched` entry. Active watches renew it at half this interval. */
 const RETENTION_MS = 10 * 60_000
 export const RENEW_MS = RETENTION_MS / 2
 const SWEEP_MS = 10_000
+/** The tracked spans of one store: about 60,000 with short keys. */
+const TRACKING_BYTES_MAX = 32 * 1024 * 1024
 
 /** Local times at which the last `watched` entry was applied, and the last one that requested previous values. */
 interface Renewal {
@@ -24,6 +27,8 @@ export class ChangeRetention {
   readonly history: ChangeHistory
   readonly #clock: Clock
   readonly #renewals = new Map<Replica, Renewal>()
+  /** Counted again by each sweep, so spans that are dropped need not be returned to it. */
+  readonly #tracking: TrackingBudget = { freeBytes: TRACKING_BYTES_MAX }
   #timer: Timer | undefined
 
   constructor(clock: Clock, historyBytes: number = LIMITS.watchHistoryBytesDefault) {
@@ -53,6 +58,11 @@ export class ChangeRetention {
     replica.changes ??= new ChangeBuffer(this.history, replica.shard, revision)
     if (withPrevious) replica.changes.keepPrevious(revision)
     this.#record(replica, { changesMs: nowMs, previousMs })
+  }
+
+  /** Starts or renews the tracking of watched spans; see `Floors`. */
+  track(replica: Replica, query: ChangeQuery): void {
+    replica.changes?.track(query, this.#clock.nowMs(), this.#tracking)
   }
 
   /** Resumes retention with an empty history after a restart, split or snapshot, if the state is marked as watched. */
@@ -117,8 +127,11 @@ export class ChangeRetention {
 
   #sweep(): void {
     this.#timer = undefined
-    const oldestMs = this.#clock.nowMs() - RETENTION_MS
+    const nowMs = this.#clock.nowMs()
+    const oldestMs = nowMs - RETENTION_MS
+    this.#tracking.freeBytes = TRACKING_BYTES_MAX
     for (const [replica, renewal] of this.#renewals) {
+      this.#tracking.freeBytes -= replica.changes?.expireTracking(nowMs - LIMITS.trackedSpanMs) ?? 0
       if (renewal.changesMs < oldestMs) {
         this.end(replica)
         replica.watched = undefined

@@ -33,6 +33,7 @@ export interface StoreSettings {
   readonly capacityBytes?: number
   /** Set if replicas are compared continuously. */
   readonly consistencyIntervalMs?: number | undefined
+  readonly watchHistoryBytes?: number
 }
 
 export interface StoreHooks {
@@ -110,7 +111,7 @@ export class SimulatedStore {
   #open(process: SimulatedProcess): void {
     const { id, disk } = this
     const files = disk.attach(process)
-    const { bootstrap, raft, segmentBytes, overlayBytes, consistencyIntervalMs } = this.#settings
+    const { bootstrap, raft, segmentBytes, overlayBytes, consistencyIntervalMs, watchHistoryBytes } = this.#settings
     const { clock, random } = process
     const events: EventSink = {
       emit: (event) => {
@@ -127,6 +128,7 @@ export class SimulatedStore {
         overlayBytes,
         runKeysMin: 1,
         ...(process.number % 2 === 0 && { cacheBytes: SCARCE_CACHE_BYTES, knownRangeLimits: EAGER_KNOWN_RANGES }),
+        ...(watchHistoryBytes !== undefined && { watchHistoryBytes }),
         placement: {
           ...PLACEMENT_DEFAULTS,
           ...this.#settings.placement,

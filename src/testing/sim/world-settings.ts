@@ -78,6 +78,13 @@ export function withDefaultRetention(settings: WorldSettings): WorldSettings {
   return { ...settings, cluster: { ...cluster, raft: { ...cluster.raft, compactEntries: undefined } } }
 }
 
+/** Half of the worlds keep only a few blocks of change history, so that it is evicted under their watches. */
+export function withShortHistory(settings: WorldSettings): WorldSettings {
+  const random = new SeededRandom(settings.seed, 'change history')
+  if (!random.chance(500)) return settings
+  return { ...settings, cluster: { ...settings.cluster, watchHistoryBytes: random.between(8 * 1024, 96 * 1024) } }
+}
+
 /** A third of the worlds are short of log space, and treat a brief pause as idleness. */
 function drawLogLimits(random: SeededRandom): LogLimits {
   if (!random.chance(333)) return { bytes: logBytesFor() }

@@ -123,6 +123,8 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/store/read-server.test.ts',
     'test/router/watch.test.ts',
     'test/router/watch-rules.test.ts',
+    'test/router/watch-other-keys.test.ts',
+    'test/gateway/watch-delivery.test.ts',
   ],
   admission: ['test/store/admission.test.ts', 'test/store/write-pacer.test.ts'],
   memory: [

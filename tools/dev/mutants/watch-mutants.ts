@@ -2,6 +2,8 @@
 import type { Mutant } from './mutant.ts'
 
 const BUFFER = 'src/store/changes/change-buffer.ts'
+const FLOORS = 'src/store/changes/floors.ts'
+const POLLS = 'src/store/turn/change-polls.ts'
 
 export const WATCH_MUTANTS: readonly Mutant[] = [
   {
@@ -47,17 +49,17 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
   {
     id: 'refuse a position at the floor',
     area: 'watches',
-    file: BUFFER,
-    before: 'return part === undefined || lowestWithin(after, part) >= revision',
-    after: 'return part === undefined || lowestWithin(after, part) > revision',
+    file: FLOORS,
+    before: 'lowestWithin(after, part) >= revision',
+    after: 'lowestWithin(after, part) > revision',
     breaks: 'who has seen everything that is gone can go on',
   },
   {
     id: 'serve a position below the floor',
     area: 'watches',
-    file: BUFFER,
-    before: 'return part === undefined || lowestWithin(after, part) >= revision',
-    after: 'return part === undefined || lowestWithin(after, part) >= revision - 1',
+    file: FLOORS,
+    before: 'lowestWithin(after, part) >= revision',
+    after: 'lowestWithin(after, part) >= revision - 1',
     breaks: 'a change that is gone is never passed over in silence',
   },
   {
@@ -79,7 +81,7 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
   {
     id: 'say that nothing has changed without asking the leader',
     area: 'watches',
-    file: 'src/store/turn/change-polls.ts',
+    file: POLLS,
     before: 'if (leased !== undefined && leased <= replica.appliedIndex) return this.#tryComplete(replica, poll, true)',
     after: 'if (leased !== 0) return this.#tryComplete(replica, poll, true)',
     breaks: 'a replica that was removed unheard does not say for ever that nothing changes',
@@ -87,7 +89,7 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
   {
     id: 'give a merged shard the larger floor of both sides',
     area: 'watches',
-    file: BUFFER,
+    file: FLOORS,
     before:
       'return left[left.length - 1]?.revision === first?.revision ? [...left, ...right.slice(1)] : [...left, ...right]',
     after:
@@ -97,7 +99,7 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
   {
     id: 'give a merged shard the smaller floor of both sides',
     area: 'watches',
-    file: BUFFER,
+    file: FLOORS,
     before:
       'return left[left.length - 1]?.revision === first?.revision ? [...left, ...right.slice(1)] : [...left, ...right]',
     after:
@@ -131,7 +133,7 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
   {
     id: 'propose to keep changes before every store can read that',
     area: 'watches',
-    file: 'src/store/turn/change-polls.ts',
+    file: POLLS,
     before: '    if (reason !== undefined) return notReady(group, reason)\n',
     after: '',
     breaks: 'a log never holds what a store of the cluster cannot read',
@@ -143,5 +145,77 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
     before: '        if (decoded.rangeEpoch !== this.#shard.epoch.range) return STALE_EPOCH\n        data.keepChanges',
     after: '        data.keepChanges',
     breaks: 'every command names the range that it was meant for',
+  },
+  {
+    id: 'keep the floor of a tracked span whose change is evicted',
+    area: 'watches',
+    file: FLOORS,
+    before: 'this.#index.find(change.key, raise)',
+    after: '',
+    breaks: 'a lost change of a watched key is never skipped',
+  },
+  {
+    id: 'keep tracked spans beyond the overlap limit',
+    area: 'watches',
+    file: FLOORS,
+    before: 'for (const tracked of excess) this.#remove(tracked)',
+    after: '',
+    breaks: 'a span whose floor was not raised is not used',
+  },
+  {
+    id: 'track a span from revision zero',
+    area: 'watches',
+    file: FLOORS,
+    before: 'this.#add({ span, floors, renewedMs: nowMs })',
+    after: 'this.#add({ span, floors: [{ start: span.start, revision: 0 }], renewedMs: nowMs })',
+    breaks: 'a new span inherits the losses of its shard',
+  },
+  {
+    id: 'let a tracked span vouch for keys beyond it',
+    area: 'watches',
+    file: FLOORS,
+    before: 'if (common.end === undefined || common.end === part.end) isCovered = true',
+    after: 'if (common.start === rest.start) isCovered = true',
+    breaks: 'tracked spans must cover every key that is read',
+  },
+  {
+    id: 'redirect a poll without its position',
+    area: 'watches',
+    file: POLLS,
+    before: 'if (!reportPosition(poll)) respondWithError(poll.call, error)',
+    after: 'respondWithError(poll.call, error)',
+    breaks: 'a watch continues at a replica whose history has just started',
+  },
+  {
+    id: 'announce watched spans to no replica',
+    area: 'watches',
+    file: 'src/router/watch/watch-hub.ts',
+    before: 'feed.announcer.tick(nowMs)',
+    after: 'void feed',
+    breaks: 'writes to other keys do not end a watch whose leader has failed',
+  },
+  {
+    id: 'share changes with a watch that has seen them',
+    area: 'watches',
+    file: 'src/router/watch/subscriber-group.ts',
+    before: 'revision < first)',
+    after: 'revision <= first)',
+    breaks: 'no change is delivered twice',
+  },
+  {
+    id: 'share the encoding of another value',
+    area: 'watches',
+    file: 'src/gateway/encoding/change-encoder.ts',
+    before: ' || !isSame(entry.change, change)',
+    after: '',
+    breaks: 'a revision that is used again is delivered with its own value',
+  },
+  {
+    id: 'repeat the chunks of a dropped encoding',
+    area: 'watches',
+    file: 'src/gateway/encoding/change-encoder.ts',
+    before: 'if (sent-- <= 0) yield chunk',
+    after: 'yield chunk',
+    breaks: 'a stalled stream continues an event where it stopped',
   },
 ]

@@ -5,7 +5,7 @@ import { code, MADE, table } from './markdown.ts'
 const REASONS: Readonly<Record<NonNullable<ErrorValue['reason']>, string>> = {
   'upgrade-required': 'a store runs an older release.',
   'format-pending': 'the cluster is adopting the format that the request needs.',
-  'too-many-shards': 'a watch is too wide for HTTP.',
+  'too-many-shards': 'a watch is too wide to be resumed over HTTP.',
   'not-an-integer': 'the value to increment is not a decimal integer.',
   'out-of-range': 'an increment would exceed its bounds.',
   memory: "the store's memory budget is in use.",

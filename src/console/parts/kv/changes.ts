@@ -94,9 +94,11 @@ export class LiveChanges {
 
   #take(messages: readonly StreamedMessage[]): void {
     const ts = new Date(this.#context.world.nowMs()).toISOString()
-    const received = messages.flatMap(({ id, type, data }): Seen[] => {
+    const received = messages.flatMap(({ type, data }): Seen[] => {
       const change = type === 'put' || type === 'delete' ? (JSON.parse(data) as Change) : undefined
-      return change === undefined ? [] : [{ id, type, ts, change }]
+      return change === undefined
+        ? []
+        : [{ id: `${change.revision} ${change.keyEncoding} ${change.key}`, type, ts, change }]
     })
     if (received.length === 0) return
     this.#seen = [...received.reverse(), ...this.#seen].slice(0, SHOWN_MAX)

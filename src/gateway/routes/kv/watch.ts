@@ -5,11 +5,10 @@
 import { type Key, keySuccessor } from '../../../../shard-map/index.ts'
 import { draining, type ErrorValue, errorValue, FlotillaError } from '../../../protocol/index.ts'
 import type { Watch, WatchEvent, WatchRequest } from '../../../router/index.ts'
-import { jsonKey, jsonValue } from '../../encoding/json-bytes.ts'
-import { objectPieces, SLICE_BYTES } from '../../encoding/pieces.ts'
 import { invalidArgument, rejection } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { problemOf } from '../../http/problem.ts'
+import type { ScheduledWriter } from '../../http/write-scheduler.ts'
 import { RETRY_MS } from '../../limits.ts'
 import type { RouteDefinition } from '../../openapi/route-definition.ts'
 import { bounds, flag, timeout } from './parameters.ts'
@@ -74,6 +73,7 @@ export async function watchKeys(exchange: Exchange): Promise<void> {
     timeoutMs: exchange.remainingMs,
     signal: exchange.signal,
     memory: exchange.memory,
+    tokenCharsMax: TOKEN_CHARS_MAX,
   })
   // The last token of a quiet watch can be older than the history that survives a restart.
   const finish = (): void => watch.finish()
@@ -120,12 +120,12 @@ function keysOnlyOf({ query }: Exchange, { previous }: WatchRequest): boolean {
 /** Resolves when the watch has ended and everything was written. */
 function stream(exchange: Exchange, watch: Watch, first: readonly WatchEvent[], keysOnly: boolean): Promise<void> {
   return new Promise((resolve, reject) => {
-    new WatchStream(exchange, watch, first, keysOnly, resolve, reject).goOn()
+    new WatchStream(exchange, watch, first, keysOnly, resolve, reject).schedule()
   })
 }
 
 /** Writes the events of one watch. Most watches are idle, so nothing is allocated until an event arrives. */
-class WatchStream {
+class WatchStream implements ScheduledWriter {
   readonly #exchange: Exchange
   readonly #watch: Watch
   readonly #keysOnly: boolean
@@ -135,9 +135,10 @@ class WatchStream {
   /** How many of them were written. */
   #written = 0
   /** The unwritten part of a large event. */
-  #pieces: Iterator<string> | undefined
+  #chunks: Iterator<string | Uint8Array> | undefined
   #text = `retry: ${RETRY_MS}\n\n`
-  #isFull = false
+  /** Set under backpressure, and once the stream is over. */
+  #isStopped = false
 
   constructor(
     exchange: Exchange,
@@ -153,97 +154,80 @@ class WatchStream {
     this.#keysOnly = keysOnly
     this.#ended = ended
     this.#failed = failed
-    watch.listen(() => this.goOn())
+    watch.listen(() => this.schedule())
   }
 
-  /** Writes pending events until there is backpressure. */
-  goOn(): void {
-    if (this.#isFull) return
+  schedule(): void {
+    if (!this.#isStopped) this.#exchange.services.watchWrites.schedule(this)
+  }
+
+  writeOnce(): boolean {
+    if (this.#isStopped) return false
     try {
-      while (this.#gather()) {
-        const text = this.#text
-        this.#text = ''
-        if (this.#exchange.writeNow(text)) continue
-        this.#isFull = true
-        this.#exchange.drained().then(() => {
-          this.#isFull = false
-          this.goOn()
-        }, this.#failed)
-        return
-      }
+      const chunk = this.#nextChunk()
+      if (chunk === undefined) return false
+      if (this.#exchange.writeNow(chunk)) return true
+      this.#exchange.drained().then(() => {
+        this.#isStopped = false
+        this.schedule()
+      }, this.#failed)
     } catch (error) {
       this.#failed(error)
     }
+    this.#isStopped = true
+    return false
   }
 
-  /** False when there is nothing to write. */
-  #gather(): boolean {
-    while (this.#text.length < CHUNK_CHARS) {
-      if (this.#append()) continue
-      this.#written = 0
-      this.#events = NO_EVENTS
-      if (this.#text !== '') return true
-      const events = this.#watch.poll()
-      if (events === undefined) {
-        this.#exchange.endStream()
-        this.#ended()
-      }
-      if (events === undefined || events.length === 0) return false
+  /** Undefined when there is nothing to write. */
+  #nextChunk(): string | Uint8Array | undefined {
+    for (;;) {
+      this.#gather()
+      const text = this.#text
+      this.#text = ''
+      if (text !== '') return text
+      const chunk = this.#chunks?.next()
+      if (chunk === undefined) {
+        if (!this.#poll()) return undefined
+      } else if (chunk.done === true) {
+        this.#chunks = undefined
+        this.#text = '\n\n'
+      } else return chunk.value
+    }
+  }
+
+  /** Adds events to the text, up to the data of a large one. JSON has no line breaks, so one data line carries it. */
+  #gather(): void {
+    const { changeEncoder, shares } = this.#exchange.services
+    while (this.#chunks === undefined && this.#text.length < CHUNK_CHARS) {
+      const event = this.#events[this.#written]
+      if (event === undefined) return
+      this.#written++
+      const { type, token, key, revision, expired } = event
+      const value = this.#keysOnly ? undefined : event.value
+      const previous = this.#keysOnly ? undefined : event.previous
+      const isShared = shares.watches.total > 1
+      const data =
+        key === undefined ? '{}' : changeEncoder.encode({ key, revision, value, previous, expired }, isShared)
+      this.#text += `id: ${token}\nevent: ${type}\ndata: `
+      if (typeof data === 'string') this.#text += `${data}\n\n`
+      else this.#chunks = data
+    }
+  }
+
+  /** Releases the written events and takes the next ones. Returns false if there are none. */
+  #poll(): boolean {
+    this.#written = 0
+    this.#events = NO_EVENTS
+    const events = this.#watch.poll()
+    if (events !== undefined) {
       this.#events = events
+      return events.length > 0
     }
-    return true
+    this.#isStopped = true
+    this.#exchange.endStream()
+    this.#ended()
+    return false
   }
-
-  /** Adds the next event or piece to the text. Returns false if there is none. */
-  #append(): boolean {
-    const piece = this.#pieces?.next()
-    if (piece !== undefined) {
-      this.#text += piece.done === true ? '\n\n' : piece.value
-      if (piece.done === true) this.#pieces = undefined
-      return true
-    }
-    const event = this.#events[this.#written]
-    if (event === undefined) return false
-    this.#written++
-    this.#text += headOf(event)
-    const { key, value, revision, previous, expired } = event
-    if (key === undefined) this.#text += '{}\n\n'
-    else if (this.#keysOnly || (value?.length ?? 0) + (previous?.length ?? 0) <= SLICE_BYTES)
-      this.#text += `${dataOf(event, this.#keysOnly)}\n\n`
-    else
-      this.#pieces = objectPieces({
-        ...jsonKey(key),
-        value,
-        revision,
-        previous: previous && { value: previous },
-        expired,
-      })
-    return true
-  }
-}
-
-function headOf({ type, token }: WatchEvent): string {
-  if (token.length > TOKEN_CHARS_MAX) {
-    const cure = 'Watch fewer keys at once, or use the client over NATS.'
-    const message = 'the watch covers more shards than one event id can name'
-    throw new FlotillaError(errorValue('INVALID_ARGUMENT', message, { reason: 'too-many-shards', hint: cure }))
-  }
-  return `id: ${token}\nevent: ${type}\ndata: `
-}
-
-/** JSON has no line breaks of its own, so one data line carries it. */
-function dataOf({ key = '', revision, value, previous, expired }: WatchEvent, keysOnly: boolean): string {
-  const named = jsonKey(key)
-  const encoded = value === undefined || keysOnly ? undefined : jsonValue(value)
-  return JSON.stringify({
-    key: named.key,
-    keyEncoding: named.keyEncoding,
-    value: encoded?.value,
-    encoding: encoded?.encoding,
-    revision,
-    previous: previous === undefined || keysOnly ? undefined : jsonValue(previous),
-    expired,
-  })
 }
 
 /** Clients that ignore the `failed` event reconnect and get the same error as a normal response. */

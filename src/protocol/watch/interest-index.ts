@@ -3,7 +3,7 @@
  * implicit interval tree over a sorted array. Subscribers with the same range share one entry.
  */
 import { type Key, keySuccessor } from '../../../shard-map/index.ts'
-import type { KeySpan } from '../../protocol/index.ts'
+import type { KeySpan } from './positions.ts'
 
 /** Sorts after every Latin-1 key. */
 const OPEN = '\u0100'
@@ -15,6 +15,8 @@ interface Group<T> {
   readonly subscriptions: Set<T>
 }
 
+type Visit<T> = (subscriptions: ReadonlySet<T>) => void
+
 export class InterestIndex<T> {
   readonly #keys = new Map<Key, Group<T>>()
   readonly #ranges = new Map<Key, Map<Key, Group<T>>>()
@@ -24,22 +26,24 @@ export class InterestIndex<T> {
   #furthest: Key[] = []
   #spans: readonly KeySpan[] | undefined
 
-  add({ start, end = OPEN }: KeySpan, subscription: T): void {
+  /** Returns whether the span is new. */
+  add({ start, end = OPEN }: KeySpan, subscription: T): boolean {
     const known = this.#groupOf(start, end)
     if (known !== undefined) {
       known.subscriptions.add(subscription)
-      return
+      return false
     }
     const group = { start, end, subscriptions: new Set([subscription]) }
     this.#spans = undefined
     if (end === keySuccessor(start)) {
       this.#keys.set(start, group)
-      return
+      return true
     }
     this.#sorted = undefined
     const siblings = this.#ranges.get(start)
     if (siblings === undefined) this.#ranges.set(start, new Map([[end, group]]))
     else siblings.set(end, group)
+    return true
   }
 
   remove({ start, end = OPEN }: KeySpan, subscription: T): void {
@@ -56,12 +60,19 @@ export class InterestIndex<T> {
     if (siblings?.size === 0) this.#ranges.delete(start)
   }
 
-  find(key: Key, visit: (subscription: T) => void): void {
+  /** Visits the subscribers of each span that contains the key. */
+  find(key: Key, visit: Visit<T>): void {
     const exact = this.#keys.get(key)
-    if (exact !== undefined) for (const subscription of exact.subscriptions) visit(subscription)
+    if (exact !== undefined) visit(exact.subscriptions)
     if (this.#ranges.size === 0) return
     const sorted = this.#sorted ?? this.#sort()
     this.#search(sorted, 0, sorted.length, key, visit)
+  }
+
+  /** Each subscribed span once, in no particular order. */
+  get distinctSpans(): KeySpan[] {
+    const groups = [...this.#keys.values(), ...this.#allRanges()]
+    return groups.map(({ start, end }) => ({ start, end: end === OPEN ? undefined : end }))
   }
 
   /** The subscribed spans, sorted and disjoint. Neighbours are combined across gaps to return at most `most`. */
@@ -100,14 +111,14 @@ export class InterestIndex<T> {
     return furthest
   }
 
-  #search(sorted: readonly Group<T>[], from: number, to: number, key: Key, visit: (subscription: T) => void): void {
+  #search(sorted: readonly Group<T>[], from: number, to: number, key: Key, visit: Visit<T>): void {
     if (from >= to) return
     const middle = (from + to) >>> 1
     if ((this.#furthest[middle] as Key) <= key) return
     this.#search(sorted, from, middle, key, visit)
     const group = sorted[middle] as Group<T>
     if (group.start > key) return
-    if (group.end > key) for (const subscription of group.subscriptions) visit(subscription)
+    if (group.end > key) visit(group.subscriptions)
     this.#search(sorted, middle + 1, to, key, visit)
   }
 }
