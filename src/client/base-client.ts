@@ -3,7 +3,7 @@
 import { Cancellation, EMPTY_BYTES, type KeyRange, LIMITS, present } from '../base/index.ts'
 import type { KvOperation } from '../machine/index.ts'
 import { isQuery, isWaiting } from '../protocol/coordination/index.ts'
-import { clusterReplaced, FlotillaError } from '../protocol/error-api/index.ts'
+import { clusterReplaced, FlotillaError, isClusterReplaced } from '../protocol/error-api/index.ts'
 import { type Admin, AdminApi } from './admin/index.ts'
 import {
   clientClosed,
@@ -394,10 +394,6 @@ export class BaseClient implements Client {
 
 function writeKind(operations: readonly KvOperation[]): CallKind {
   return operations.some((each) => each.kind !== 'get' && each.condition.kind === 'revision') ? 'bound' : 'write'
-}
-
-function isClusterReplaced(error: unknown): error is FlotillaError {
-  return error instanceof FlotillaError && error.reason === 'cluster-replaced'
 }
 
 async function getMany(reader: Reader, keys: readonly Bytes[], call: CallContext): Promise<(OwnedBytes | undefined)[]> {

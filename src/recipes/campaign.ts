@@ -10,8 +10,12 @@ import {
   toCallOptions,
 } from '../client/index.ts'
 import { decodeLock } from '../protocol/coordination/index.ts'
+import { isClusterReplaced } from '../protocol/error-api/index.ts'
+import { world } from './coordination.ts'
 
 /** Leader election. The leader holds a lock, and so has its lease guarantee and its fencing token. */
+
+const RETRY_MS = 200
 
 /** `holder` is the name that `leaderOf` returns. Aborting `signal` withdraws the candidate, or resigns. */
 export type CampaignOptions = Pick<LockOptions, 'ttl' | 'holder' | 'signal' | 'timeout' | 'wait'>
@@ -19,7 +23,7 @@ export type CampaignOptions = Pick<LockOptions, 'ttl' | 'holder' | 'signal' | 't
 /**
  * Runs `lead` each time this process is elected, and settles with the first result or error that it produces while
  * still the leader. `lead` should stop promptly when `term.signal` aborts; the process then campaigns again. Waits
- * indefinitely for each election, even if the cluster is unreachable, unless `wait` is set.
+ * indefinitely for each election, even if the cluster is unreachable or replaced, unless `wait` is set.
  *
  * If `options.signal` aborts, a waiting candidate rejects with ABORTED. A leader resigns immediately, which aborts
  * `term.signal`, and the call settles as `lead` does.
@@ -35,7 +39,7 @@ export async function campaign<T>(
   toCallOptions('lock', options)
   if (typeof lead !== 'function') throw invalidArgument('the last argument of campaign must be a function')
   for (;;) {
-    const term = await client.lock(key, { ...options, wait: options.wait ?? Number.POSITIVE_INFINITY })
+    const term = await elect(client, key, options)
     let hasResigned = false
     const unsubscribe = onAbort(options.signal, () => {
       hasResigned = term.isHeld
@@ -51,6 +55,21 @@ export async function campaign<T>(
       unsubscribe()
       await term.release()
     }
+  }
+}
+
+/** A candidate whose cluster is replaced stands in the new one, for the rest of its wait. */
+async function elect(client: Client, key: Bytes, options: CampaignOptions): Promise<Lock> {
+  let { wait = Number.POSITIVE_INFINITY } = options
+  const untilMs = world.clock.nowMs() + wait
+  for (;;) {
+    try {
+      return await client.lock(key, { ...options, wait })
+    } catch (error) {
+      if (!isClusterReplaced(error) || wait === 0) throw error
+    }
+    await new Promise<void>((resolve) => void world.awaited.after(RETRY_MS, resolve))
+    wait = Math.max(0, Math.ceil(untilMs - world.clock.nowMs()))
   }
 }
 

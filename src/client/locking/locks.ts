@@ -41,6 +41,11 @@ export class Locks {
   /** Includes time spent suspended. */
   readonly nowMs = (): number => this.#suspendAwareClock.nowMs()
 
+  /** Changes when the client follows another cluster. A grant from before the change must not be held. */
+  get replacements(): number {
+    return this.#replacements
+  }
+
   /** See `Client.lock`. */
   async take(key: Bytes, options: LockOptions): Promise<Lock> {
     toCallOptions('lock', options)

@@ -4,6 +4,7 @@ export {
   type ErrorCode,
   type ErrorValue,
   FlotillaError,
+  isClusterReplaced,
   needsUpgrade,
   type Outcome,
 } from '../errors/errors.ts'

@@ -164,6 +164,10 @@ export function needsUpgrade(reason: unknown): boolean {
   return reason === 'upgrade-required' || reason === 'format-pending'
 }
 
+export function isClusterReplaced(error: unknown): error is FlotillaError {
+  return error instanceof FlotillaError && error.reason === 'cluster-replaced'
+}
+
 /** Not retryable, because only the application knows whether its call makes sense in the other cluster. */
 export function clusterReplaced(): ErrorValue {
   return {

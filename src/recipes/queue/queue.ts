@@ -15,6 +15,7 @@ import {
   txScopeOf,
 } from '../../client/index.ts'
 import { type DeliveredJob, decodeReceipt, TAKE_JOBS_MAX } from '../../protocol/coordination/index.ts'
+import { clusterReplaced, FlotillaError } from '../../protocol/error-api/index.ts'
 import { REQUEST_OPTIONS, rejectArguments, world } from '../coordination.ts'
 import type { Delivery } from './delivery.ts'
 import { ClientSideQueue } from './fallback/client-side-queue.ts'
@@ -117,7 +118,8 @@ export class Queue {
 
   /**
    * Runs `handler` for each job. The job is done if it returns, and given back with backoff if it throws. Waits out
-   * outages, and resolves once `signal` has aborted and the running handlers have finished.
+   * outages, and continues in a cluster that replaces the client's. Resolves once `signal` has aborted and the running
+   * handlers have finished.
    */
   work(handler: (job: Item) => unknown, options: WorkOptions = {}): Promise<void> {
     return work((next, limit) => this.#take(next, limit), this.#policy, handler, options)
@@ -228,7 +230,10 @@ export class Queue {
     const halfTtlMs = 500 * ttl
     // A lease is counted from the first send of its poll, which may then have been throttled for longer than the TTL.
     const isLate = receivedMs - grant.leaseStartMs > halfTtlMs
+    const { replacements } = locks
     const renewed = isLate ? await Promise.all(grant.result.jobs.map((job) => this.#tryRenew(job, halfTtlMs))) : []
+    // In the new cluster, these receipts could match other jobs.
+    if (locks.replacements !== replacements) throw new FlotillaError(clusterReplaced())
     const hold = ({ id, attempts, receipt, value, encoding }: DeliveredJob, i: number): TakenItem => {
       const { number, revision, token } = present(decodeReceipt(receipt), 'a receipt in a supported format')
       const startMs = renewed[i] ? receivedMs : grant.leaseStartMs

@@ -7,7 +7,7 @@ import { onAbort } from '../../base/index.ts'
 import { sleep, webTimers } from '../../client/http/transport/index.ts'
 import { invalidArgument, type LockOptions, rejectUnknownFields, toCallOptions } from '../../client/index.ts'
 import { isTransient, TAKE_JOBS_MAX } from '../../protocol/coordination/index.ts'
-import { FlotillaError } from '../../protocol/error-api/index.ts'
+import { FlotillaError, isClusterReplaced } from '../../protocol/error-api/index.ts'
 import { isThrottled, type TakenItem } from './item.ts'
 import type { RetryPolicy } from './retry-policy.ts'
 import { SlotLimit } from './slot-limit.ts'
@@ -67,7 +67,8 @@ export async function work(
   const next = (limit: number, wait: number): Promise<Batch | undefined> =>
     take({ ...rest, ttl, wait, signal: stop.signal }, limit).catch(async (error: unknown) => {
       if (stop.signal.aborted) return undefined
-      if (!isTransient(error)) throw error
+      // A take carries nothing over from a cluster that has been replaced.
+      if (!isTransient(error) && !isClusterReplaced(error)) throw error
       await sleep(webTimers, RETRY_MS)
       return undefined
     })

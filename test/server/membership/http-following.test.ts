@@ -13,9 +13,11 @@ import {
 } from '../../../src/client/http/transport/index.ts'
 import type { Client } from '../../../src/client/index.ts'
 import { clusterReplaced } from '../../../src/protocol/error-api/index.ts'
+import { Queue } from '../../../src/recipes/index.ts'
 import { withVirtualTime } from '../../store/virtual-time.ts'
 
 const REPLACED = { reason: 'cluster-replaced' }
+const JOB = { attempts: 1, receipt: '1.1.1.1', value: '' }
 
 class Gateways {
   /** The identity at each host. Other hosts refuse connections. */
@@ -49,6 +51,7 @@ class Gateways {
     if (path === '/health') return readiness
     if (path === '/identity') return reply(200, { incarnations: [] })
     if (path === '/locks/acquire') return await delay(2_500, reply(200, { token: 7, waitedMs: 0 }))
+    if (path === '/queues/take') return await delay(2_500, reply(200, { jobs: [{ ...JOB, id: identity }], waited: 0 }))
     this.served.push(request)
     this.onServed()
     return reply(200, { id: 's', result: identity, deleted: 1, succeeded: true, results: [{ ok: true, found: true }] })
@@ -130,6 +133,22 @@ scenario('a lock that the stray grants after the client has left it is not held'
   const lock = db.lock('key', { ttl: 60, wait: 20_000 })
   gateways.clusters.a = 'own'
   await assert.rejects(lock, REPLACED)
+})
+
+scenario('a worker drops a job whose late renewal finds another cluster, and continues there', async (db, gateways) => {
+  gateways.clusters = { a: 'own' }
+  const controller = new AbortController()
+  const jobs: string[] = []
+  const handler = ({ id }: { readonly id: string }): void => {
+    jobs.push(id)
+    controller.abort()
+  }
+  // The response arrives after half of the TTL.
+  const worker = new Queue(db, 'q').work(handler, { ttl: 4, signal: controller.signal, onError() {} })
+  await delay(1_000)
+  gateways.clusters = { a: 'restored' }
+  await worker
+  assert.deepEqual(jobs, ['restored'])
 })
 
 scenario('the search for the old cluster outlasts neither a timeout nor a signal', async (db) => {

@@ -186,4 +186,20 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
     after: '',
     breaks: 'a revision is valid only in its own cluster',
   },
+  {
+    id: 'hold a late job in a new cluster',
+    area: 'cluster identity',
+    file: 'src/recipes/queue/queue.ts',
+    before: 'locks.replacements !== replacements',
+    after: 'false',
+    breaks: 'a receipt is valid only in its own cluster',
+  },
+  {
+    id: 'return a job in a new cluster',
+    area: 'cluster identity',
+    file: 'src/recipes/queue/fallback/deliveries.ts',
+    before: 'leaseOf(lock).revision',
+    after: 'lock.token',
+    breaks: 'a delivery is valid only in its own cluster',
+  },
 ]

@@ -4,6 +4,7 @@ import {
   type Client,
   type Lock,
   type LockOptions,
+  leaseOf,
   type RequestOptions,
   randomName,
   type TxnCondition,
@@ -35,7 +36,7 @@ export class Deliveries {
     if (lock === undefined) return undefined
     let delivery: Delivery | undefined
     try {
-      delivery = await this.#deliver(number, lock, requestOf(options))
+      delivery = await this.#deliver(number, lock, requestOf(options)).catch(ignoreFailedCondition)
       return delivery
     } finally {
       // An unreleased lock would be renewed for as long as this process lives.
@@ -94,10 +95,11 @@ export class Deliveries {
     return storeOperations(keys, keys.newScheduledKey(world, world.clock.wallMs() + delayMs, attempts, id), value, id)
   }
 
+  /** Throws if the cluster has been replaced, where the revisions could match another job. */
   #conditions({ number, revision, lock }: Delivery): TxnCondition[] {
     return [
       { key: this.#keys.items + number, revision },
-      { key: this.#keys.taken + number, revision: lock.token },
+      { key: this.#keys.taken + number, revision: leaseOf(lock).revision },
     ]
   }
 
