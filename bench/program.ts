@@ -18,6 +18,7 @@ import {
   type ScaleOptions,
   scaleCommand,
 } from './scale/index.ts'
+import { addShop } from './shop/index.ts'
 import { addTenants } from './tenants/index.ts'
 
 export const NPM_COMMAND = 'npm run bench --'
@@ -52,6 +53,7 @@ Examples:
   ${command} compare                                Flotilla, etcd and JetStream side by side, about half an hour
   ${command} compare --rounds 1 --duration 2s       a quick look
   ${command} compare --workloads ycsb               YCSB A to F on a million keys
+  ${command} shop                                   an ordinary application on Flotilla, etcd and PostgreSQL
   ${command} overload                               five times the peak for a minute, and what comes after
   ${command} scale                                  what a thousand shards, a slow disk, idle shards and a killed store cost
 
@@ -84,6 +86,7 @@ export async function runProgram(words: readonly string[], context: RunContext):
   addEmbedded(program, `${context.command} ${words.join(' ')}`, context.print)
   addLarge(program, context.print)
   addPrimitives(program, context.print)
+  addShop(program, `${context.command} ${words.join(' ')}`, context)
   addTenants(program, context.print)
   addOverload(program, async (flags) => {
     exitCode = await overloadCommand(parseOverloadFlags(flags), context.clock, context.print)

@@ -4,7 +4,7 @@ import type { Clock } from '../../src/base/index.ts'
 import type { ValueKind } from '../load/index.ts'
 import { OperatingError } from '../operating-error.ts'
 import { createDataSet, measure } from '../run/index.ts'
-import type { FlotillaSystem, RunningFlotilla } from '../systems/index.ts'
+import { ask, type FlotillaSystem, type RunningFlotilla } from '../systems/index.ts'
 import type { FailoverFigures } from './goals.ts'
 import { leadersStay, pause, valuesOf } from './watching.ts'
 
@@ -24,7 +24,6 @@ const STILL_MS = 2_000
 const PAUSE_SPARE_MS = 600_000
 const TRY_EVERY_MS = 20
 const OUTAGE_MS_MAX = 30_000
-const ASK_MS = 10_000
 
 interface ListedShard {
   /** Percent-encoded. The placement group has none. */
@@ -118,13 +117,4 @@ async function firstWrite(url: URL, clock: Clock): Promise<number> {
   if (writtenMs === undefined)
     throw new OperatingError(`${url.pathname} takes no write ${OUTAGE_MS_MAX / 1000} s after a store was killed`)
   return writtenMs
-}
-
-/** A GET, or a POST of `body`. */
-async function ask<Document>({ metricsUrls }: RunningFlotilla, path: string, body?: object): Promise<Document> {
-  const post = { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) }
-  const signal = AbortSignal.timeout(ASK_MS)
-  const response = await fetch(new URL(path, metricsUrls[0]), body === undefined ? { signal } : { ...post, signal })
-  if (!response.ok) throw new OperatingError(`${path} answered ${response.status}: ${await response.text()}`)
-  return (await response.json()) as Document
 }

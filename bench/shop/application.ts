@@ -24,6 +24,10 @@ export interface OrderStore {
   page(customerId: number): Promise<readonly (Order | undefined)[]>
 }
 
+export interface ConnectedOrders extends OrderStore {
+  close(): Promise<void>
+}
+
 export interface ShopSize {
   /** The number of orders that `load` creates. Gets and updates choose among these. */
   readonly orders: number

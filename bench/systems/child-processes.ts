@@ -1,5 +1,5 @@
 /** Tracks the benchmark's child processes and kills them when it exits. */
-import { ServerProcess } from '../../src/subprocess/index.ts'
+import { ServerProcess, type SubprocessOptions } from '../../src/subprocess/index.ts'
 import { OperatingError } from '../operating-error.ts'
 
 /** A process that was started successfully. */
@@ -37,8 +37,8 @@ export class ChildProcesses {
   }
 
   /** Throws if the program cannot be started. It does not wait for readiness. */
-  start(name: string, command: string, args: readonly string[], cwd: string): Child {
-    const child = new ServerProcess(name, [command, ...args], { cwd })
+  start(name: string, command: string, args: readonly string[], cwd: string, user?: SubprocessOptions['user']): Child {
+    const child = new ServerProcess(name, [command, ...args], { cwd, user })
     if (child.pid === undefined)
       throw new OperatingError(`${name} cannot be started: check that ${command} is executable`)
     this.#running.add(child)

@@ -13,7 +13,8 @@ import {
   HttpTarget,
   HttpTransactionTarget,
 } from '../http/index.ts'
-import { Etcd3Target, etcd3Version, etcdBatchWriter } from '../targets/index.ts'
+import { packageVersion } from '../optional-packages.ts'
+import { Etcd3Target, etcdBatchWriter } from '../targets/index.ts'
 import { type Child, type ChildProcesses, pausing } from './child-processes.ts'
 import { findProgram, freePorts } from './host.ts'
 import type { Access, RunningSystem, System } from './system.ts'
@@ -32,7 +33,7 @@ export class EtcdSystem implements System {
   /** `etcd` is reached over gRPC, and `etcd-json` through the JSON gateway. */
   constructor(children: ChildProcesses, name: EtcdSystem['name'] = 'etcd') {
     this.name = name
-    this.#clientVersion = name === 'etcd' ? etcd3Version() : undefined
+    this.#clientVersion = name === 'etcd' ? packageVersion('etcd3') : undefined
     this.accesses = this.#clientVersion === undefined ? ['http', 'http-leaders'] : ['http', 'http-leaders', 'client']
     this.#children = children
   }

@@ -12,6 +12,7 @@ import {
   HttpTarget,
   HttpTransactionTarget,
 } from '../http/index.ts'
+import { OperatingError } from '../operating-error.ts'
 import { FlotillaClientTarget, flotillaBatchWriter } from '../targets/index.ts'
 import { type Child, type ChildProcesses, pausing } from './child-processes.ts'
 import { findProgram, freePorts, isListening } from './host.ts'
@@ -25,6 +26,7 @@ const READY_MS_PER_STORE = 10_000
 const READY_MS_PER_SHARD = 20
 /** One client serves all lanes, as in an application; it batches what they send in one turn. */
 const CLIENTS = 1
+const ASK_MS = 10_000
 
 export interface FlotillaShape {
   readonly name?: SystemName
@@ -156,6 +158,15 @@ export class FlotillaSystem implements System {
       },
     }
   }
+}
+
+/** Sends a GET, or a POST of `body`, to the first gateway. */
+export async function ask<Document>({ metricsUrls }: RunningFlotilla, path: string, body?: object): Promise<Document> {
+  const post = { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) }
+  const signal = AbortSignal.timeout(ASK_MS)
+  const response = await fetch(new URL(path, metricsUrls[0]), body === undefined ? { signal } : { ...post, signal })
+  if (!response.ok) throw new OperatingError(`${path} answered ${response.status}: ${await response.text()}`)
+  return (await response.json()) as Document
 }
 
 function slowDiskFlags({ slowSyncMs }: FlotillaShape): string[] {

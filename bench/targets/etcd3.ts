@@ -1,6 +1,6 @@
 /** A load target that uses the optional npm package `etcd3` with its defaults. It sends one request per call. */
-import { createRequire } from 'node:module'
 import type { Lane, LaneObserver, Target } from '../load/index.ts'
+import { loadPackage } from '../optional-packages.ts'
 import { type PromisedStore, PromiseLane } from './promise-lane.ts'
 
 /** The part of the package's interface that a load needs. */
@@ -15,19 +15,6 @@ interface Etcd3 {
     }): Promise<{ kvs: { key: Buffer; value: Buffer }[] }>
   }
   close(): void
-}
-
-/** Unlike `import`, this also searches `NODE_PATH`. */
-const loadPackage = createRequire(import.meta.url)
-
-/** Undefined if the package is not installed. */
-export function etcd3Version(): string | undefined {
-  try {
-    return loadPackage('etcd3/package.json').version
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'MODULE_NOT_FOUND') return undefined
-    throw error
-  }
 }
 
 export class Etcd3Target implements Target {

@@ -1,6 +1,6 @@
 /** Load targets that use a database's own client. */
 
 export { etcdBatchWriter, flotillaBatchWriter } from './batch-writers.ts'
-export { Etcd3Target, etcd3Version } from './etcd3.ts'
+export { Etcd3Target } from './etcd3.ts'
 export { FlotillaClientTarget, type LoadClient } from './flotilla-client.ts'
 export { JetStreamTarget } from './jetstream.ts'

@@ -12,7 +12,7 @@ export class ServerProcess extends Subprocess {
   constructor(
     name: string,
     command: readonly string[],
-    options: Pick<SubprocessOptions, 'cwd' | 'env' | 'isGroupLeader'> = {},
+    options: Pick<SubprocessOptions, 'cwd' | 'env' | 'user' | 'isGroupLeader'> = {},
   ) {
     const lines: string[] = []
     super(command, {

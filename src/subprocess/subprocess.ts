@@ -5,6 +5,8 @@ import { createInterface } from 'node:readline'
 export interface SubprocessOptions {
   readonly cwd?: string
   readonly env?: NodeJS.ProcessEnv
+  /** Runs the child as another user, which requires root. */
+  readonly user?: { readonly uid: number; readonly gid: number } | undefined
   /** Makes the child a process group leader, so that `kill` also reaches its descendants. */
   readonly isGroupLeader?: boolean
   /** Receives each line of standard output and standard error. */
@@ -28,10 +30,11 @@ export class Subprocess {
   #exit: Exit | undefined
 
   constructor([program = '', ...args]: readonly string[], options: SubprocessOptions) {
-    const { cwd, env, isGroupLeader = false, onLine, onMessage, onError } = options
+    const { cwd, env, user, isGroupLeader = false, onLine, onMessage, onError } = options
     const child = spawn(program, args, {
       cwd,
       env,
+      ...user,
       detached: isGroupLeader,
       stdio: ['ignore', 'pipe', 'pipe', ...(onMessage === undefined ? [] : (['ipc'] as const))],
     })

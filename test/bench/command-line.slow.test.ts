@@ -9,9 +9,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { compareCommand, type RatioRule } from '../../bench/compare/index.ts'
+import { packageVersion } from '../../bench/optional-packages.ts'
 import { systemClock } from '../../bench/system-clock.ts'
 import { ChildProcesses, EtcdSystem, FlotillaSystem, JetStreamSystem } from '../../bench/systems/index.ts'
-import { etcd3Version } from '../../bench/targets/index.ts'
 import { startStore } from '../server/running-store.ts'
 import { program } from '../support/places.ts'
 import { forgetfulFlotilla, likeEtcd, likeFlotilla, startFakeServer } from './fake-servers.ts'
@@ -248,7 +248,7 @@ test('the ordinary clients put, get and scan correctly, and are compared with th
 })
 
 test('without etcd3, etcd skips only the client workloads', {
-  skip: missingPeers.join('; ') || (etcd3Version() !== undefined && 'etcd3 is installed'),
+  skip: missingPeers.join('; ') || (packageVersion('etcd3') !== undefined && 'etcd3 is installed'),
 }, async () => {
   const ended = await bench('compare', '--systems', 'etcd', '--workloads', 'client,http-get-1', ...ONE_SHORT_ROUND)
   assert.equal(ended.code, 0, ended.stderr + ended.stdout)

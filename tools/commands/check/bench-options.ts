@@ -125,6 +125,20 @@ export const BENCH_COMMANDS: readonly BenchCommand[] = [
     ],
   },
   {
+    name: 'shop',
+    description: 'measure an application with orders and two indexes, beside etcd and PostgreSQL',
+    options: [
+      ['--systems <list>', 'systems to measure'],
+      ['--callers <list>', 'numbers of concurrent callers'],
+      ['--orders <n>', 'number of orders'],
+      ['--rounds <n>', 'number of measurements per system and number of callers'],
+      ['-d, --duration <time>', 'duration of each measurement'],
+      ['--run-in <time>', 'load on each system before the first round'],
+      ['--dir <path>', 'directory for temporary data'],
+      ['--json <file>', 'also write the results as JSON'],
+    ],
+  },
+  {
     name: 'tenants',
     description: 'measure a light tenant beside a flooding one, with and without a rate limit',
     options: [

@@ -1,0 +1,141 @@
+/**
+ * The command line of `bench shop`. All systems are loaded first and then measured in turn, in several rounds, so that
+ * a change in the machine's speed affects them alike.
+ */
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { resolve } from 'node:path'
+import type { Command } from 'commander'
+import { SeededRandom } from '../../src/base/index.ts'
+import { subset } from '../bulk/index.ts'
+import { describeMachine, machineFacts, rotated } from '../compare/index.ts'
+import { markdownTable } from '../markdown-table.ts'
+import { OperatingError } from '../operating-error.ts'
+import { durationMs, type RunContext, whole } from '../run/index.ts'
+import { withServersAndData } from '../systems/index.ts'
+import { type ConnectedOrders, Shop } from './application.ts'
+import { type Contender, contendersOf, SYSTEMS, type SystemName } from './contenders.ts'
+import { COLUMNS, cellsOf, measureRound, RATIO_COLUMNS, type Round, ratioCellsOf } from './rounds.ts'
+
+const ORDERS_PER_CUSTOMER = 25
+const ORDERS_MAX = 10_000_000
+const CALLERS_MAX = 10_000
+const ROUNDS_MAX = 100
+const LOAD_CALLERS = 64
+const SEED = 1
+
+type Flags = Record<'systems' | 'callers' | 'orders' | 'rounds' | 'duration' | 'runIn' | 'dir', string> & {
+  json?: string
+}
+type Context = Pick<RunContext, 'clock' | 'print'>
+type Options = ReturnType<typeof parseFlags>
+
+export interface Result {
+  readonly system: SystemName
+  readonly callers: number
+  readonly rounds: Round[]
+}
+
+/** `commandLine` is printed with the results. */
+export function addShop(program: Command, commandLine: string, context: Context): void {
+  program
+    .command('shop')
+    .description('measure an application with orders and two indexes, beside etcd and PostgreSQL')
+    .option('--systems <list>', 'systems to measure, if they are installed', SYSTEMS.join(','))
+    .option('--callers <list>', 'numbers of concurrent callers', '1,64,512')
+    .option('--orders <n>', 'number of orders, all created before anything is measured', '50000')
+    .option('--rounds <n>', 'how often each system is measured with each number of callers; the order rotates', '3')
+    .option('-d, --duration <time>', 'duration of each measurement', '8s')
+    .option('--run-in <time>', 'load on each system before the first round', '25s')
+    .option('--dir <path>', 'parent of the temporary data directory', tmpdir())
+    .option('--json <file>', 'also write every round as JSON')
+    .action((flags: Flags) => shopCommand(flags, commandLine, context))
+}
+
+function parseFlags(flags: Flags) {
+  const orders = whole('--orders', flags.orders, ORDERS_PER_CUSTOMER, ORDERS_MAX)
+  return {
+    systems: subset('--systems', flags.systems, SYSTEMS),
+    callers: [...new Set(flags.callers.split(',').map((word) => whole('--callers', word, 1, CALLERS_MAX)))],
+    size: { orders, customers: Math.floor(orders / ORDERS_PER_CUSTOMER) },
+    rounds: whole('--rounds', flags.rounds, 1, ROUNDS_MAX),
+    durationMs: durationMs('--duration', flags.duration, 1),
+    runInMs: durationMs('--run-in', flags.runIn, 0),
+  }
+}
+
+async function shopCommand(flags: Flags, commandLine: string, context: Context): Promise<void> {
+  const { clock, print } = context
+  const options = parseFlags(flags)
+  const parent = resolve(flags.dir)
+  mkdirSync(parent, { recursive: true })
+  const machine = await machineFacts(parent, clock.wallMs())
+  await withServersAndData(parent, async (children, directory) => {
+    const contenders = contendersOf(children)
+    const systems = options.systems.filter((system) => {
+      const missing = contenders[system].missing()
+      if (missing !== undefined) print(`skipping ${system}: ${missing}`)
+      return missing === undefined
+    })
+    if (systems.length === 0) throw new OperatingError('none of the systems is installed')
+    const versions = [...new Set(await Promise.all(systems.map((system) => contenders[system].version())))]
+    const save = (results: readonly Result[]): void => {
+      const document = { machine, versions, ...options, systems, results }
+      if (flags.json !== undefined) writeFileSync(flags.json, `${JSON.stringify(document, null, 2)}\n`)
+    }
+    // An unwritable file fails before anything is measured.
+    save([])
+    print([...describeMachine(machine, versions, commandLine), ''].join('\n'))
+    const results = await compare(contenders, { ...options, systems }, directory, context)
+    save(results)
+    print(['', ...tableOf(results, contenders)].join('\n'))
+  })
+}
+
+async function compare(
+  contenders: Record<SystemName, Contender>,
+  options: Options,
+  directory: string,
+  { clock, print }: Context,
+): Promise<Result[]> {
+  const started: ConnectedOrders[] = []
+  const shops: { readonly system: SystemName; readonly shop: Shop }[] = []
+  const results: Result[] = []
+  try {
+    for (const system of options.systems) {
+      print(`loading ${system}`)
+      const store = await contenders[system].start(directory)
+      started.push(store)
+      const shop = new Shop(store, options.size, new SeededRandom(SEED))
+      await shop.load(LOAD_CALLERS)
+      await measureRound(shop, LOAD_CALLERS, options.runInMs, clock)
+      shops.push({ system, shop })
+    }
+    for (const callers of options.callers) {
+      const turns = shops.map(({ system, shop }) => ({ system, shop, rounds: [] as Round[] }))
+      for (let number = 0; number < options.rounds; number++) {
+        for (const { system, shop, rounds } of rotated(turns, number)) {
+          print(`measuring ${system}: callers ${callers}, round ${number + 1}`)
+          rounds.push(await measureRound(shop, callers, options.durationMs, clock))
+        }
+      }
+      results.push(...turns.map(({ system, rounds }) => ({ system, callers, rounds })))
+    }
+    return results
+  } finally {
+    await Promise.all(started.map((store) => store.close()))
+  }
+}
+
+function tableOf(results: readonly Result[], contenders: Record<SystemName, Contender>): string[] {
+  const baselines = results.filter(({ system }) => system === 'postgres')
+  const rows = results.map(({ system, callers, rounds }) => {
+    const baseline = baselines.find((each) => each.callers === callers)
+    const ratios = baseline === undefined ? [] : ratioCellsOf(rounds, baseline.rounds)
+    return [contenders[system].label, String(callers), ...cellsOf(rounds), ...ratios]
+  })
+  return markdownTable([
+    ['Median (range)', 'callers', ...COLUMNS, ...(baselines.length > 0 ? RATIO_COLUMNS : [])],
+    ...rows,
+  ])
+}

@@ -1,0 +1,58 @@
+/** `bench shop` on real processes, with few orders. */
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, test } from 'node:test'
+import { promisify } from 'node:util'
+import { packageVersion } from '../../bench/optional-packages.ts'
+import type { Result } from '../../bench/shop/shop-command.ts'
+import { ChildProcesses, EtcdSystem, FlotillaSystem, PostgresSystem } from '../../bench/systems/index.ts'
+import { WITH_HOSTS } from '../support/hosts.ts'
+import { program } from '../support/places.ts'
+
+const directory = mkdtempSync(join(tmpdir(), 'flotilla-bench-test-'))
+// PostgreSQL may run as another user.
+chmodSync(directory, 0o711)
+after(() => rmSync(directory, { recursive: true, force: true }))
+
+const children = new ChildProcesses()
+const missing = [FlotillaSystem, EtcdSystem, PostgresSystem].flatMap((System) => new System(children).missing() ?? [])
+
+function shop(packages: string, ...words: readonly string[]): Promise<{ readonly stdout: string }> {
+  const env = { ...process.env, NODE_PATH: packages }
+  return promisify(execFile)(process.execPath, [...program('bench/main'), 'shop', '--dir', directory, ...words], {
+    env,
+  })
+}
+
+test('an invalid option fails before anything is started', async () => {
+  await assert.rejects(shop('', '--callers', '64,0'), { code: 2, stdout: '' })
+  await assert.rejects(shop('', '--systems', 'mysql'), { code: 2, stdout: '' })
+})
+
+test('a system without its client is skipped', {
+  skip: packageVersion('pg') !== undefined && 'pg is installed',
+}, async () => {
+  await assert.rejects(shop('', '--systems', 'postgres'), { code: 1, stdout: /^skipping postgres: / })
+})
+
+test('a run measures every system without errors, compares it with PostgreSQL, and leaves only its results', {
+  skip: missing.join('; ') || WITH_HOSTS.skip,
+}, async () => {
+  const file = join(directory, 'results.json')
+  const packages = join(process.env.FLOTILLA_HOSTS_DIR ?? '', 'node_modules')
+  const short = ['--orders', '200', '--callers', '1,8', '--rounds', '1', '-d', '500ms', '--run-in', '0']
+  const { stdout } = await shop(packages, ...short, '--json', file)
+  const { results }: { results: Result[] } = JSON.parse(readFileSync(file, 'utf8'))
+  const systems = ['flotilla', 'flotilla-spread', 'etcd', 'postgres']
+  assert.deepEqual(
+    results.map(({ system, callers, rounds }) => [system, callers, rounds.map(({ errors }) => errors)]),
+    [1, 8].flatMap((callers) => systems.map((system) => [system, callers, [{}]])),
+  )
+  const [spread = 0, , postgres = 0] = results.slice(-3).map(({ rounds }) => rounds[0]?.operationsPerSecond)
+  const row = /^\| Flotilla, three shards +\| +8 \|.*$/m.exec(stdout)?.[0]
+  assert.equal(Number(row?.split('|').at(-3))?.toFixed(2), (spread / postgres).toFixed(2))
+  assert.deepEqual(readdirSync(directory), ['results.json'])
+})
