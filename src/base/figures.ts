@@ -21,7 +21,7 @@ function max(unit: FigureUnit, meaning: string): FigureDefinition {
 }
 
 export const FIGURES = {
-  requests: mean('/s', 'Data requests completed by this gateway'),
+  requests: mean('/s', 'Data requests completed by this gateway, including embedded calls'),
   failures: mean('/s', 'Data requests that failed with a server error (5xx)'),
   refusals: mean('/s', 'Data requests rejected because of overload (429)'),
   read_p50: mean('seconds', 'Median latency of single-key reads'),

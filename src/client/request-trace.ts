@@ -1,11 +1,27 @@
-/** Records the `request` span for calls on an embedded client, as the gateway does for HTTP requests. */
+/** Traces and observes the calls of an embedded client, as the gateway does HTTP requests. */
+import type { Key } from '../../shard-map/index.ts'
 import { type Clock, isError, parseTraceParent, type TraceContext, type Tracer } from '../base/index.ts'
+import type { CallWitness } from '../router/index.ts'
 
 const SAMPLED = 1
 
 export interface ClientTracing {
   readonly tracer: Tracer
   readonly clock: Clock
+  /** Absent if the store has no diagnostics. */
+  readonly observer?: CallObserver | undefined
+}
+
+export interface CallObserver {
+  /** `key` is that of a get, put or delete. */
+  begin(operation: string, key: Key | undefined): ObservedCall
+}
+
+export interface ObservedCall extends CallWitness {
+  trace: TraceContext | undefined
+  /** `isFound` is false for the get of an absent key. */
+  ended(isFound: boolean): void
+  failed(error: unknown): void
 }
 
 /** Runs `call` with its span's context, or undefined if it is not sampled. Spans never contain keys or values. */

@@ -20,13 +20,13 @@ import type { SendAdmin } from './admin/index.ts'
 import type { Backend, CallContext, OpenBackend, Operation, ScanRange, SnapshotReader } from './backend.ts'
 import { BaseClient } from './base-client.ts'
 import { entryOf, ownBytes, withStaleness } from './entries.ts'
-import { type ClientTracing, tracedCall } from './request-trace.ts'
+import { type ClientTracing, type ObservedCall, tracedCall } from './request-trace.ts'
 import type { ClientWorld } from './transactions.ts'
 import type { BatchResult, EntryOf, OwnedBytes, TxnResult, WatchEvent } from './types.ts'
 import { WatchIterator } from './watch-iterator.ts'
 
 export class RouterClient extends BaseClient {
-  /** `close` releases the resources opened for this client. Without `tracing`, its calls start no spans. */
+  /** `close` releases the resources opened for this client. Without `tracing`, its calls are not recorded. */
   constructor(
     router: Router | Pick<FollowingRouter, 'current' | 'onReplaced'>,
     close: () => Promise<void>,
@@ -64,115 +64,153 @@ class RouterBackend implements Backend {
     this.#tracing = tracing
   }
 
-  async get(key: Key, call: CallContext): Promise<OwnedBytes | undefined> {
-    return copyValue((await this.#read(key, call, false)).found)
+  get(key: Key, call: CallContext): Promise<OwnedBytes | undefined> {
+    return this.#read(key, call, false, valueIn)
   }
 
-  async getEntry(key: Key, call: CallContext): Promise<EntryOf | undefined> {
-    const { found, stalenessMs } = await this.#read(key, call, true)
-    return found && withStaleness(entryOf(key, found), call.consistency === 'stale' ? stalenessMs : undefined)
+  getEntry(key: Key, call: CallContext): Promise<EntryOf | undefined> {
+    const entryIn = ({ found, stalenessMs }: GetResponse) =>
+      found && withStaleness(entryOf(key, found), call.consistency === 'stale' ? stalenessMs : undefined)
+    return this.#read(key, call, true, entryIn)
   }
 
-  async getMany(keys: readonly Key[], call: CallContext): Promise<(OwnedBytes | undefined)[]> {
+  getMany(keys: readonly Key[], call: CallContext): Promise<(OwnedBytes | undefined)[]> {
     const { consistency } = call
-    const found = await this.#traced('getMany', call, (options) =>
-      this.#router.getMany(keys, extended(options, { consistency })),
+    return this.#call(
+      'getMany',
+      call,
+      (options) => this.#router.getMany(keys, extended(options, { consistency })),
+      copyValues,
     )
-    return found.map(copyValue)
   }
 
-  async put(
+  put(
     { key, value, condition, ttlSeconds, keepTtl }: Operation<'put'>,
     call: CallContext,
   ): Promise<{ revision: number }> {
-    const { result, served } = await this.#traced('put', call, (options) =>
-      this.#router.put(key, value, condition, extended(options, { ttlSeconds, keepTtl })),
-    )
-    if (result.kind === 'put') return { revision: result.revision }
-    throw preconditionFailed(result, served.shard)
-  }
-
-  async increment(operation: Operation<'increment'>, call: CallContext): Promise<number> {
-    const [response] = await this.#traced('increment', call, (options) =>
-      this.#router.batch([operation], extended(options, { atomic: false })),
-    )
-    if (response?.ok === false) throw new FlotillaError(response.error)
-    return present(
-      response?.result.kind === 'increment' ? response.result.sum : undefined,
-      'the result of an increment',
+    return this.#call(
+      'put',
+      call,
+      (options) => this.#router.put(key, value, condition, extended(options, { ttlSeconds, keepTtl })),
+      ({ result, served }) => {
+        if (result.kind === 'put') return { revision: result.revision }
+        throw preconditionFailed(result, served.shard)
+      },
+      key,
     )
   }
 
-  async touch({ key, ttlSeconds, condition }: Operation<'touch'>, call: CallContext): Promise<boolean> {
-    const { result, served } = await this.#traced('touch', call, (options) =>
-      this.#router.touch(key, ttlSeconds, condition, options),
+  increment(operation: Operation<'increment'>, call: CallContext): Promise<number> {
+    return this.#call(
+      'increment',
+      call,
+      (options) => this.#router.batch([operation], extended(options, { atomic: false })),
+      ([response]) => {
+        if (response?.ok === false) throw new FlotillaError(response.error)
+        return present(
+          response?.result.kind === 'increment' ? response.result.sum : undefined,
+          'the result of an increment',
+        )
+      },
     )
-    if (result.kind === 'touch') return result.found
-    throw preconditionFailed(result, served.shard)
   }
 
-  async delete({ key, condition }: Operation<'delete'>, call: CallContext): Promise<boolean> {
-    const { result, served } = await this.#traced('del', call, (options) =>
-      this.#router.delete(key, condition, options),
+  touch({ key, ttlSeconds, condition }: Operation<'touch'>, call: CallContext): Promise<boolean> {
+    return this.#call(
+      'touch',
+      call,
+      (options) => this.#router.touch(key, ttlSeconds, condition, options),
+      ({ result, served }) => {
+        if (result.kind === 'touch') return result.found
+        throw preconditionFailed(result, served.shard)
+      },
     )
-    if (result.kind === 'delete') return result.deleted
-    throw preconditionFailed(result, served.shard)
+  }
+
+  delete({ key, condition }: Operation<'delete'>, call: CallContext): Promise<boolean> {
+    return this.#call(
+      'del',
+      call,
+      (options) => this.#router.delete(key, condition, options),
+      ({ result, served }) => {
+        if (result.kind === 'delete') return result.deleted
+        throw preconditionFailed(result, served.shard)
+      },
+      key,
+    )
   }
 
   count({ start, end }: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<number> {
     const { consistency } = call
-    return this.#traced('count', call, async (options) => {
+    const countPages = async (options: WriteCallOptions): Promise<number> => {
       for (let total = 0, from = start; ; ) {
         const { count, next } = await this.#router.count({ start: from, end, consistency }, options)
         total += count
         if (next === undefined) return total
         from = next
       }
-    })
+    }
+    return this.#call('count', call, countPages, unchanged)
   }
 
-  async deleteRange({ start, end }: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<number> {
-    const { deleted } = await this.#traced('deleteRange', call, (options) =>
-      this.#router.deleteRange(start, end, extended(options, { shouldContinue: () => true })),
+  deleteRange({ start, end }: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<number> {
+    return this.#call(
+      'deleteRange',
+      call,
+      (options) => this.#router.deleteRange(start, end, extended(options, { shouldContinue: () => true })),
+      ({ deleted }) => deleted,
     )
-    return deleted
   }
 
-  async batch(operations: readonly KvOperation[], atomic: boolean, call: CallContext): Promise<BatchResult[]> {
-    const responses = await this.#traced('batch', call, (options) =>
-      this.#router.batch(operations, extended(options, { atomic })),
+  batch(operations: readonly KvOperation[], atomic: boolean, call: CallContext): Promise<BatchResult[]> {
+    return this.#call(
+      'batch',
+      call,
+      (options) => this.#router.batch(operations, extended(options, { atomic })),
+      (responses) => responses.map(fromResponse),
     )
-    return responses.map(fromResponse)
   }
 
-  async txn(request: TxnRequest, revisions: boolean | undefined, call: CallContext): Promise<TxnResult> {
-    const { succeeded, results } = await this.#traced('txn', call, (options) =>
-      this.#router.txn(request, extended(options, { revisions })),
+  txn(request: TxnRequest, revisions: boolean | undefined, call: CallContext): Promise<TxnResult> {
+    return this.#call(
+      'txn',
+      call,
+      (options) => this.#router.txn(request, extended(options, { revisions })),
+      ({ succeeded, results }) => ({ succeeded, results: results.map(fromResult) }),
     )
-    return { succeeded, results: results.map(fromResult) }
   }
 
-  async execute(command: MachineCommand, call: CallContext): Promise<unknown> {
-    return JSON.parse(await this.#traced('execute', call, (options) => this.#router.execute(command, options)))
+  execute(command: MachineCommand, call: CallContext): Promise<unknown> {
+    return this.#call('execute', call, (options) => this.#router.execute(command, options), JSON.parse)
   }
 
   coordinate(...[name, target, fields, call]: Parameters<Backend['coordinate']>): Promise<object> {
-    return this.#traced(name, call, (options) => this.#router.coordinate(name, target, fields, options))
+    const run = (options: WriteCallOptions) => this.#router.coordinate(name, target, fields, options)
+    // The time for which a caller chose to wait is not latency.
+    return 'wait' in fields && fields.wait ? this.#traced(name, call, run) : this.#call(name, call, run, unchanged)
   }
 
   scan(range: ScanRange, call: CallContext): AsyncIterable<EntryOf[]> {
     const { consistency } = call
     return pages(range, consistency === 'stale', (page) =>
-      this.#traced('scan', call, (options) => this.#router.scan({ ...page, consistency, withTtls: true }, options)),
+      this.#call(
+        'scan',
+        call,
+        (options) => this.#router.scan({ ...page, consistency, withTtls: true }, options),
+        unchanged,
+      ),
     )
   }
 
   async snapshot(bounds: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<SnapshotReader> {
-    const snapshot = await this.#traced('snapshot', call, () => this.#router.snapshot(bounds, call.limits))
+    const snapshot = await this.#call('snapshot', call, () => this.#router.snapshot(bounds, call.limits), unchanged)
     return {
       id: snapshot.id,
-      getMany: async (keys, { limits }) => (await snapshot.getMany(keys, limits)).map(copyValue),
-      scan: (range, { limits }) => pages(range, false, (page) => snapshot.scan(page, limits)),
+      getMany: (keys, own) => this.#call('snapshot.getMany', own, () => snapshot.getMany(keys, own.limits), copyValues),
+      scan: (range, own) =>
+        pages(range, false, (page) =>
+          this.#call('snapshot.scan', own, () => snapshot.scan(page, own.limits), unchanged),
+        ),
       close: () => snapshot.close(),
     }
   }
@@ -184,19 +222,43 @@ class RouterBackend implements Backend {
     })
   }
 
-  #read(key: Key, call: CallContext, withTtls: boolean): Promise<GetResponse> {
+  #read<T>(key: Key, call: CallContext, withTtls: boolean, finish: (response: GetResponse) => T): Promise<T> {
     const { consistency } = call
-    return this.#traced('get', call, (options) => this.#router.get(key, extended(options, { consistency, withTtls })))
+    const get = (options: WriteCallOptions) => this.#router.get(key, extended(options, { consistency, withTtls }))
+    return this.#call('get', call, get, finish, key)
+  }
+
+  /** `finish` converts the router's response here, so that observing a call costs no further promise. */
+  async #call<Response, T>(
+    operation: string,
+    call: CallContext,
+    run: (options: WriteCallOptions) => Promise<Response>,
+    finish: (response: Response) => T,
+    key?: Key,
+  ): Promise<T> {
+    const witness = this.#tracing?.observer?.begin(operation, key)
+    try {
+      const result = finish(await this.#traced(operation, call, run, witness))
+      witness?.ended(result !== undefined)
+      return result
+    } catch (error) {
+      witness?.failed(error)
+      throw error
+    }
   }
 
   #traced<T>(
     operation: string,
     { limits, idempotencyKey, traceparent }: CallContext,
     run: (options: WriteCallOptions) => Promise<T>,
+    witness?: ObservedCall,
   ): Promise<T> {
     const tracing = this.#tracing
-    if (tracing === undefined || !tracing.tracer.isOn) return run(extended(limits, { idempotencyKey }))
-    return tracedCall(tracing, operation, traceparent, (trace) => run(extended(limits, { idempotencyKey, trace })))
+    if (tracing === undefined || !tracing.tracer.isOn) return run(extended(limits, { idempotencyKey, witness }))
+    return tracedCall(tracing, operation, traceparent, (trace) => {
+      if (witness !== undefined) witness.trace = trace
+      return run(extended(limits, { idempotencyKey, witness, trace }))
+    })
   }
 }
 
@@ -219,6 +281,18 @@ async function* pages(
 
 function copyValue(found: Found | undefined): OwnedBytes | undefined {
   return found && ownBytes(found.value)
+}
+
+function copyValues(found: readonly (Found | undefined)[]): (OwnedBytes | undefined)[] {
+  return found.map(copyValue)
+}
+
+function valueIn({ found }: GetResponse): OwnedBytes | undefined {
+  return copyValue(found)
+}
+
+function unchanged<T>(response: T): T {
+  return response
 }
 
 function fromResponse(response: BatchItemResponse): BatchResult {

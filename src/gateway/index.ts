@@ -4,7 +4,7 @@
  */
 
 export { type Gateway, startGateway } from './gateway.ts'
-export { type SlowPort, type SlowRequest, withoutNothing } from './http/slow-request.ts'
+export { CALLS_MAX, type SlowPort, type SlowRequest, slowRequestOf, withoutNothing } from './http/slow-request.ts'
 export type { AccessToken, Role } from './middleware/access.ts'
 export { isTokenSetting } from './middleware/stored-tokens.ts'
 export { describeApi } from './openapi/describe-api.ts'

@@ -7,6 +7,7 @@ import { engineOfDirectory } from '../storage/index.ts'
 import { openNatsTransport } from '../transport/index.ts'
 import { acceptsSetting, type Config, type SettingSource } from './config/index.ts'
 import { Certificates } from './diagnostics/certificates.ts'
+import { EmbeddedCalls } from './diagnostics/embedded-calls.ts'
 import { withSpans } from './diagnostics/event-spans.ts'
 import { eventsPort } from './diagnostics/events.ts'
 import { logFormat } from './diagnostics/log-format.ts'
@@ -105,7 +106,8 @@ export async function startNode(
       sync: loop.stats.syncSeconds,
     })
     const served = { config, services, node: opened, settings, settingsReader, phase, host, metered, window }
-    gateway = await openGateway(served, gatewayOptions)
+    const { calls, gateway: started } = await openGateway(served, gatewayOptions)
+    gateway = started
     feeds = await startFeeds(config, opened.router, systemClock, services.logger)
     events.emit({ type: 'node_started', data: { address: gateway.address, version: VERSION } })
     return new RunningStore({
@@ -115,6 +117,7 @@ export async function startNode(
       readiness,
       settingsReader,
       gateway,
+      calls,
       feeds,
       phase,
       window,
@@ -217,7 +220,10 @@ interface Served {
 }
 
 /** Subscribes the components to dynamic settings, and starts the HTTP server. */
-async function openGateway(served: Served, gatewayOptions: ReturnType<typeof gatewaySettings>): Promise<Gateway> {
+async function openGateway(
+  served: Served,
+  gatewayOptions: ReturnType<typeof gatewaySettings>,
+): Promise<Pick<RunningParts, 'gateway' | 'calls'>> {
   const { config, services, node, settings, phase, metered, window } = served
   const { logger, events, processEvents, rpcLog, tracing, diagnostics } = services
   const clock = systemClock
@@ -288,7 +294,7 @@ async function openGateway(served: Served, gatewayOptions: ReturnType<typeof gat
   gateway = opened
   node.store.conditions.tokenPolicy = () => opened.tokenPolicy
   followCluster(opened, settings)
-  return opened
+  return { gateway: opened, calls: new EmbeddedCalls(clock, slow, metrics) }
 }
 
 function adjust({ logger, processEvents, rpcLog, tracing }: ProcessServices, node: Node, now: Config): void {
@@ -308,6 +314,8 @@ interface RunningParts {
   readonly readiness: ReadinessEvents
   readonly settingsReader: SettingsReader
   readonly gateway: Gateway
+  /** Observes the client of an application that embeds this store. */
+  readonly calls: EmbeddedCalls
   readonly feeds: Feeds
   readonly window: StatsWindow
   readonly phase: Phase

@@ -151,6 +151,8 @@ test('quantiles are computed from the difference between two samples', () => {
   assert.ok(Math.abs((quantile(recent, 0.55) ?? 0) - 0.0055) < 1e-9)
   assert.equal(quantile(since(after, after), 0.5), undefined)
   assert.equal(requestHistogram(other), undefined)
+  const calls = series([1, 2, 3]).replaceAll('http_request', 'embedded_call')
+  assert.equal(requestHistogram(`${series([10, 10, 10])}\n${calls}`)?.get(Number.POSITIVE_INFINITY), 13)
 })
 
 function shard(id: number, start: string, size: number): Shard {

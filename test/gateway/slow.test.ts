@@ -5,7 +5,7 @@ import { encodeBlock } from '../../src/chunks/binary-block.ts'
 import type { Exchange } from '../../src/gateway/http/exchange.ts'
 import { slowRequestOf } from '../../src/gateway/http/slow-request.ts'
 import { whereTimeWent } from '../../src/gateway/http/slow-summary.ts'
-import { parseTarget } from '../../src/gateway/http/target.ts'
+import { keyOfTarget, parseTarget } from '../../src/gateway/http/target.ts'
 import type { SlowRequest } from '../../src/gateway/index.ts'
 import type { CallAccount } from '../../src/router/index.ts'
 import { realClock, startHarness } from './harness.ts'
@@ -21,14 +21,14 @@ const CALL: CallAccount = {
 }
 
 function kept(calls: readonly CallAccount[], keepsKeys = false): SlowRequest {
-  const target = parseTarget('/kv/a%FF')
+  const key = keyOfTarget(parseTarget('/kv/a%FF'))
   const request = {
     requestId: 'r',
     method: 'PUT',
     route: '/kv/{key}',
     startedMs: 1_000,
     span: undefined,
-    target,
+    key,
     calls,
   }
   return slowRequestOf(request, 204, 500, keepsKeys)

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Histogram, SECONDS_BOUNDS } from '../../src/base/index.ts'
-import type { HistogramSample, PartReading } from '../../src/observe/index.ts'
+import { createMetrics, type HistogramSample, type PartReading } from '../../src/observe/index.ts'
 import { MetricSampler } from '../../src/server/diagnostics/metric-sampler.ts'
 
 function sample(labels: readonly string[]): HistogramSample {
@@ -40,4 +40,15 @@ test('each sample covers the interval since the previous one', () => {
   assert.ok((figures.write_p99 ?? 0) > 0.025 && (figures.write_p99 ?? 1) <= 0.05)
   assert.ok((figures.sync_p50 ?? 0) > 0.025 && (figures.batch_p99 ?? 1) <= 0.0005)
   assert.deepEqual([figures.range_p99, figures.flush_p99], [undefined, undefined])
+})
+
+test('failed transactions and commands count, over HTTP or embedded', () => {
+  const page = createMetrics(() => ({}), undefined)
+  page.observe('/txn', 'POST', 503, 1)
+  page.observeCall('/txn', 'POST', 503, 1)
+  page.observeCall('/machines/{name}/{key}', 'POST', 429, 1)
+  page.observeCall('/kv/{key}', 'GET', 404, 1)
+  const reading = { storage_sync_duration_seconds: [], storage_flush_duration_seconds: [] } as unknown as PartReading
+  const { requests, failures, refusals } = new MetricSampler().read(reading, page.requests(), 1_000)
+  assert.deepEqual([requests, failures, refusals], [4, 2, 1])
 })

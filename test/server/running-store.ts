@@ -54,8 +54,8 @@ export async function startStore(
   return { node, base, dir }
 }
 
-/** These have no series without TLS, tokens or a continuous backup. The tests of those features cover them. */
-export const OPTIONAL_METRICS = /^flotilla_(certificate_expiry_seconds$|token_|backup_)/
+/** These have no series without TLS, tokens, a continuous backup or embedding. The tests of those features cover them. */
+export const OPTIONAL_METRICS = /^flotilla_(certificate_expiry_seconds$|token_|backup_|embedded_)/
 
 /** A store with a feed, a machine and a health finding, so that their metrics have series. */
 export async function startObservedStore(t: TestContext): Promise<RunningStore> {

@@ -1,13 +1,15 @@
 /** The slow-request log with injected disk latency: attribution, cluster-wide queries and unreachable stores. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { silentEvents, silentLogger } from '../../src/base/index.ts'
+import { silentEvents, silentLogger, silentTracer } from '../../src/base/index.ts'
+import { RouterClient } from '../../src/client/index.ts'
 import type { SlowRequestDocument } from '../../src/gateway/documents/index.ts'
 import { type Gateway, startGateway } from '../../src/gateway/index.ts'
+import { EmbeddedCalls } from '../../src/server/diagnostics/embedded-calls.ts'
 import { DiagnosticsRegistry } from '../../src/server/diagnostics/registry.ts'
 import { SlowRequests } from '../../src/server/diagnostics/slow-requests.ts'
 import { composeNode, type Node } from '../../src/server/index.ts'
-import { systemClock, systemRandom } from '../../src/server/system.ts'
+import { newClientWorld, systemClock, systemRandom } from '../../src/server/system.ts'
 import { MemoryDisk, MemoryFormatMark, MemoryLog } from '../../src/storage/index.ts'
 import { RAFT_SETTINGS_DEFAULT } from '../../src/store/index.ts'
 import { createMemoryHub, openMemoryTransport } from '../../src/transport/index.ts'
@@ -47,6 +49,7 @@ async function openMember(id: string, hub: ReturnType<typeof createMemoryHub>): 
       overlayBytes: 1024 * 1024,
       bootstrap: { stores: STORES, replicas: 3, shards: 1 },
       raft: RAFT_SETTINGS_DEFAULT,
+      startsWithNewestFormat: true,
       ...world,
       logger: silentLogger,
       events: silentEvents,
@@ -213,4 +216,73 @@ testCluster('attributes slow transactions, locks and queue operations to the sto
     assert.match(slow.sentence, route === '/txn' ? /log write on store/ : /commit in shard/)
   }
   await Promise.all(members.map(close))
+})
+
+/** An application's client on the member, and the statuses that it counts. */
+function embed({ node, slow }: Member): { readonly db: RouterClient; readonly counted: string[] } {
+  const counted: string[] = []
+  const observeCall = (route: string, method: string, status: number) => counted.push(`${method} ${route} ${status}`)
+  const observer = new EmbeddedCalls(systemClock, slow, { observeCall })
+  const tracing = { tracer: silentTracer, clock: systemClock, observer }
+  return { db: new RouterClient(node.router, async () => {}, tracing, newClientWorld()), counted }
+}
+
+testCluster("an application's slow calls are recorded as HTTP requests are, and each once", async (members) => {
+  const [member] = members as [Member]
+  const { db, counted } = embed(member)
+  member.slow.afterMs = 30_000
+  await db.put('first', '')
+  member.slow.afterMs = AFTER_MS
+  await db.put('fast', '')
+  for (const { log } of members) log.delayMs = 300
+  await db.put('secret', 'value')
+  member.slow.keepsKeys = true
+  await db.namespace('shown/').del('key')
+  await db.batch([{ op: 'put', key: 'secret', value: 'value' }])
+  await assert.rejects(db.put('late', '', { timeout: 200 }), { code: 'TIMEOUT' })
+  await put(member, 'http')
+  const requests = (await askSlow(member)).requests.toReversed()
+  assert.deepEqual(
+    requests.map(({ operation, method, route, status, key }) => [operation, `${method} ${route} ${status}`, key]),
+    [
+      ['put', 'PUT /kv/{key} 204', undefined],
+      ['del', 'DELETE /kv/{key} 204', 'shown/key'],
+      ['batch', 'POST /batch 200', undefined],
+      ['put', 'PUT /kv/{key} 504', 'late'],
+      [undefined, 'PUT /kv/{key} 204', 'http'],
+    ],
+  )
+  assert.doesNotMatch(JSON.stringify(requests), /secret|value/)
+  assert.ok((requests[0]?.parts.logMs ?? 0) > 250, JSON.stringify(requests[0]))
+  assert.equal(counted.length, 6)
+})
+
+testCluster("an application's calls count with the statuses of HTTP, and a wait is not slow", async (members) => {
+  const [member] = members as [Member]
+  const { db, counted } = embed(member)
+  member.slow.afterMs = 30_000
+  await db.put('text', 'a')
+  member.slow.afterMs = AFTER_MS
+  await db.get('absent')
+  await assert.rejects(db.put('text', '', { ifAbsent: true }))
+  await assert.rejects(db.increment('text'))
+  const controller = new AbortController()
+  const cancelled = assert.rejects(db.put('key', '', { signal: controller.signal }))
+  controller.abort()
+  await cancelled
+  await using snapshot = await db.snapshot()
+  await snapshot.get('text')
+  assert.deepEqual(counted, [
+    'PUT /kv/{key} 204',
+    'GET /kv/{key} 404',
+    'PUT /kv/{key} 412',
+    'POST /batch 412',
+    'PUT /kv/{key} 499',
+    'POST /snapshots 201',
+    'POST /batch 200',
+  ])
+  await db.lock('lock', { ttl: 60, wait: 0 })
+  await assert.rejects(db.lock('lock', { ttl: 60, wait: 2_000 }), { code: 'PRECONDITION_FAILED' })
+  assert.equal(counted[7], 'POST /locks/acquire 200')
+  assert.deepEqual((await askSlow(member)).requests, [])
 })

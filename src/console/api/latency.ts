@@ -1,12 +1,12 @@
 /** Derives recent request latency from the difference between two scrapes of the gateway's cumulative histograms. */
 
-const SERIES = /^flotilla_http_request_duration_seconds_bucket\{(.*)\} ([0-9.e+-]+)/gm
+const SERIES = /^flotilla_(?:http_request|embedded_call)_duration_seconds_bucket\{(.*)\} ([0-9.e+-]+)/gm
 const DATA_ROUTES = /route="\/(?:kv|kv64|batch|txn|machines)\b/
 
 /** Maps ascending upper bounds, in seconds, to cumulative counts. */
 export type Histogram = ReadonlyMap<number, number>
 
-/** Sums the histograms of all data routes. Returns undefined if there are none. */
+/** Sums the histograms of all data routes, including an application's own calls. Returns undefined if there are none. */
 export function requestHistogram(metrics: string): Histogram | undefined {
   const counts = new Map<number, number>()
   for (const [, labels = '', value] of metrics.matchAll(SERIES)) {

@@ -87,9 +87,10 @@ function requestTable(requests: readonly SlowRequest[], pager: Pager, sorting: S
   )
 }
 
-function requestCell({ method, route, key, status, store }: SlowRequest): Child {
+function requestCell({ operation, method, route, key, status, store }: SlowRequest): Child {
   const description = key === undefined ? route : route.replace('{key}', () => key)
-  return h('span', h('code', visible(`${method} ${description}`)), h('span.muted', ` ${status} at ${visible(store)}`))
+  const origin = operation === undefined ? store : `${store}, embedded ${operation}`
+  return h('span', h('code', visible(`${method} ${description}`)), h('span.muted', ` ${status} at ${visible(origin)}`))
 }
 
 const PARTS: readonly (readonly [keyof SlowRequest['parts'], string])[] = [

@@ -3,6 +3,7 @@
  * Hono and on the fast path. Only the first response is sent, so a handler's response after the deadline is ignored.
  */
 import { validateHeaderValue } from 'node:http'
+import type { Key } from '../../../shard-map/index.ts'
 import {
   AssertionFailure,
   Cancellation,
@@ -34,8 +35,8 @@ import { EMPTY_QUERY, Query } from './query.ts'
 import { SANE_REQUEST_ID } from './request-headers.ts'
 import { beginRequestSpan, endRequestSpan, type RequestSpan } from './request-span.ts'
 import { addServedHeaders, printable } from './served-headers.ts'
-import { slowRequestOf } from './slow-request.ts'
-import { parseTarget, type Target } from './target.ts'
+import { CALLS_MAX, slowRequestOf } from './slow-request.ts'
+import { keyOfTarget, parseTarget, type Target } from './target.ts'
 import type { UnreadResponses } from './unread-responses.ts'
 
 /**
@@ -48,8 +49,6 @@ const JSON_CONTENT_TYPE = 'application/json'
 /** A missing key, a failed condition, and a client that has left. */
 const EXPECTED_STATUSES: readonly number[] = [404, 412, 499]
 const NOT_STORED = 'no-store'
-/** The number of shard calls tracked to find the slowest. Only very wide scans and batches exceed it. */
-const CALLS_MAX = 1_000
 
 /** Tracks in-flight requests and their memory. */
 interface ExchangeOwner {
@@ -149,6 +148,11 @@ export class Exchange implements BodySink, CallWitness {
     const { target } = this
     if (target.kind === 'path') return target.path
     return `${target.encoding === 'percent' ? '/kv/' : '/kv64/'}${target.encodedKey}`
+  }
+
+  /** The key in the path, if it has a valid one. */
+  get key(): Key | undefined {
+    return keyOfTarget(this.target)
   }
 
   get remoteAddress(): string {

@@ -2,11 +2,14 @@
  * Records the latency breakdown of a slow data request. `SlowPort` fetches the leader's share afterwards, so a fast
  * request costs only one comparison. Keys are recorded only if enabled.
  */
+import type { Key } from '../../../shard-map/index.ts'
 import type { RequestTiming } from '../../protocol/index.ts'
 import type { CallAccount, Detour } from '../../router/index.ts'
 import type { SlowRequestDocument } from '../documents/index.ts'
 import { type JsonKey, jsonKey } from '../encoding/json-bytes.ts'
-import { keyOfTarget, type Target } from './target.ts'
+
+/** The number of shard calls tracked to find the slowest. Only very wide scans and batches exceed it. */
+export const CALLS_MAX = 1_000
 
 /** Consecutive phases in milliseconds. An absent phase took no time or is unknown. */
 export type SlowParts = SlowRequestDocument['parts']
@@ -14,6 +17,8 @@ export type SlowParts = SlowRequestDocument['parts']
 export interface SlowRequest {
   readonly requestId: string
   readonly traceId?: string
+  /** Set for an application's call on an embedded store. */
+  readonly operation?: string
   readonly method: string
   /** The template. */
   readonly route: string
@@ -40,14 +45,15 @@ export interface SlowPort {
   take(request: SlowRequest): void
 }
 
-/** The state of a completed exchange. */
+/** The state of a completed exchange, or of an embedded call. */
 export interface EndedRequest {
   readonly requestId: string
   readonly method: string
   readonly route: string
   readonly startedMs: number
   readonly span: { readonly context: { readonly traceId: string } } | undefined
-  readonly target: Target
+  /** Only for a request to `/kv/{key}`. */
+  readonly key: Key | undefined
   readonly calls: readonly CallAccount[]
 }
 
@@ -55,7 +61,7 @@ export function slowRequestOf(ended: EndedRequest, status: number, tookMs: numbe
   const { requestId, method, route, startedMs, span, calls } = ended
   const endedMs = startedMs + tookMs
   const call = slowestCall(calls, endedMs)
-  const key = keepsKeys ? keyOfTarget(ended.target) : undefined
+  const key = keepsKeys ? ended.key : undefined
   return {
     requestId,
     ...(span === undefined ? {} : { traceId: span.context.traceId }),

@@ -3,11 +3,15 @@
 import type { SlowRequestDocument } from '../documents/index.ts'
 import type { SlowParts } from './slow-request.ts'
 
-type SlowFacts = Pick<SlowRequestDocument, 'tookMs' | 'shard' | 'servedBy' | 'calls' | 'parts' | 'detours'>
+type SlowFacts = Pick<
+  SlowRequestDocument,
+  'operation' | 'tookMs' | 'shard' | 'servedBy' | 'calls' | 'parts' | 'detours'
+>
 
 export function whereTimeWent(facts: SlowFacts): string {
   const { parts, tookMs, calls } = facts
-  if (calls === 0) return `${seconds(tookMs)}: receiving the request, or work that has no breakdown.`
+  const receiving = facts.operation === undefined ? 'receiving the request, or ' : ''
+  if (calls === 0) return `${seconds(tookMs)}: ${receiving}work that has no breakdown.`
   const [name, ms] = Object.entries(parts).reduce<readonly [string, number]>(
     (longest, part) => (part[1] > longest[1] ? part : longest),
     ['', 0],
@@ -18,12 +22,14 @@ export function whereTimeWent(facts: SlowFacts): string {
   return `${seconds(ms)} of ${seconds(tookMs)}: ${reasonOf(name as keyof SlowParts, facts)}.`
 }
 
-function reasonOf(part: keyof SlowParts, { shard, servedBy, detours }: SlowFacts): string {
+function reasonOf(part: keyof SlowParts, { operation, shard, servedBy, detours }: SlowFacts): string {
   const store = servedBy === undefined ? 'the store' : `store ${servedBy}`
   const its = shard === undefined ? 'the shard' : `shard ${shard}`
   switch (part) {
     case 'receiveMs':
-      return 'receiving the request (slow client or busy gateway)'
+      return operation === undefined
+        ? 'receiving the request (slow client or busy gateway)'
+        : 'starting the call (busy process, or waiting for memory)'
     case 'seekMs':
       return detours.length === 0
         ? `waiting for a leader of ${its}`

@@ -142,6 +142,11 @@ export const METRICS = {
     'HTTP latency, from the request headers to the end of the response',
     ['route', 'method', 'status'],
   ),
+  flotilla_embedded_call_duration_seconds: histogram(
+    'client',
+    "Latency of an application's calls on an embedded store, labelled as the equivalent HTTP requests",
+    ['route', 'method', 'status'],
+  ),
   flotilla_http_requests_in_progress: gauge('gateway', 'HTTP requests in progress'),
   flotilla_token_operations_total: tokenCounter('Admitted data operations, counting each one of a batch'),
   flotilla_token_received_bytes_total: tokenCounter('Bytes of request bodies'),

@@ -8,10 +8,12 @@ import { Histogram, SECONDS_BOUNDS } from '../../base/index.ts'
 import { exposition, type HistogramSample, type MetricsReading } from './exposition.ts'
 import { type LoopDelayStats, replaceLoopLag } from './loop-lag.ts'
 
-/** The metrics supplied by the caller. HTTP latency is recorded here. */
+/** The metrics supplied by the caller. The latency of requests is recorded here. */
 export type PartReading = Omit<
   MetricsReading,
-  'flotilla_http_request_duration_seconds' | keyof ReturnType<typeof readHealth>
+  | 'flotilla_http_request_duration_seconds'
+  | 'flotilla_embedded_call_duration_seconds'
+  | keyof ReturnType<typeof readHealth>
 >
 
 /** The result of the health model. */
@@ -26,7 +28,9 @@ export interface MetricsPage {
   metrics(health?: Health): Promise<string>
   /** Records a completed HTTP request. */
   observe(route: string, method: string, status: number, seconds: number): void
-  /** Returns the latency histograms since startup, by route, method and status. */
+  /** Records a completed call on an embedded store, as its equivalent HTTP request. */
+  observeCall(route: string, method: string, status: number, seconds: number): void
+  /** Returns the latency histograms of both since startup, by route, method and status. */
   requests(): Iterable<HistogramSample>
 }
 
@@ -45,26 +49,37 @@ export function createMetrics(read: () => Partial<PartReading>, delay: LoopDelay
     replaceLoopLag(registry, delay)
     for (const name of MISNAMED) registry.removeSingleMetric(name)
   }
-  const requests: HistogramSample[] = []
-  const byStatus: HistogramSample[][] = []
+  const requests = latencySeries()
+  const calls = latencySeries()
   return {
     contentType: registry.contentType,
     async metrics(health) {
       const text = exposition({
         ...read(),
         ...readHealth(health),
-        flotilla_http_request_duration_seconds: requests.values(),
+        flotilla_http_request_duration_seconds: requests.samples,
+        flotilla_embedded_call_duration_seconds: calls.samples,
       })
       return text + (await registry.metrics())
     },
-    requests: () => requests.values(),
+    requests: () => [...requests.samples, ...calls.samples],
+    observe: requests.observe,
+    observeCall: calls.observe,
+  }
+}
+
+function latencySeries(): Pick<MetricsPage, 'observe'> & { readonly samples: readonly HistogramSample[] } {
+  const samples: HistogramSample[] = []
+  const byStatus: HistogramSample[][] = []
+  return {
+    samples,
     observe(route, method, status, seconds): void {
       // Avoid building a string key, because this runs for every request.
       let sample = byStatus[status]?.find(({ labels }) => labels[0] === route && labels[1] === method)
       if (sample === undefined) {
-        if (requests.length >= REQUEST_SERIES_MAX) return
+        if (samples.length >= REQUEST_SERIES_MAX) return
         sample = { labels: [route, method, String(status)], histogram: new Histogram(SECONDS_BOUNDS) }
-        requests.push(sample)
+        samples.push(sample)
         byStatus[status] = [...(byStatus[status] ?? []), sample]
       }
       sample.histogram.observe(seconds)

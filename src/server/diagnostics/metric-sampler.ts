@@ -5,7 +5,7 @@ import type { StoreReading } from './read-metrics.ts'
 
 type Durations = { readonly p50: number | undefined; readonly p99: number | undefined }
 
-const DATA_ROUTE = /^\/(?:kv|batch)\b/
+const DATA_ROUTE = /^\/(?:kv|batch|txn|machines)\b/
 const KEY_ROUTE = '/kv/{key}'
 const SERVER_ERROR = 500
 const TOO_MANY = 429

@@ -37,6 +37,7 @@ export class SlowRequests implements SlowPort {
   #windowStartMs = Number.NEGATIVE_INFINITY
   #recordedInWindow = 0
   #dropped = 0
+  #isClosed = false
   #writing: Promise<void> = Promise.resolve()
 
   private constructor(store: string, clock: Clock, router: Router, history: EventHistory) {
@@ -61,6 +62,8 @@ export class SlowRequests implements SlowPort {
   }
 
   take(request: SlowRequest): void {
+    // An application's calls can end after the log has been closed.
+    if (this.#isClosed) return
     const nowMs = this.#clock.nowMs()
     if (nowMs - this.#windowStartMs >= 1_000) {
       this.#windowStartMs = nowMs
@@ -93,6 +96,7 @@ export class SlowRequests implements SlowPort {
   }
 
   async close(): Promise<void> {
+    this.#isClosed = true
     await this.#writing
     await this.#history.close()
   }

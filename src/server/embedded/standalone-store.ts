@@ -1,6 +1,6 @@
 /** Runs the store of `openStore`: a cluster of one store, without a broker. */
 import type { Tracer } from '../../base/index.ts'
-import { type Client, RouterClient } from '../../client/index.ts'
+import { type CallObserver, type Client, RouterClient } from '../../client/index.ts'
 import { storeFailed } from '../../store/index.ts'
 import { createMemoryHub } from '../../transport/index.ts'
 import { LocalAdmin } from '../local-admin.ts'
@@ -36,7 +36,13 @@ export async function openStandalone(settings: StandaloneSettings): Promise<Clie
 }
 
 /** Returns a client that calls `stop` when it is closed, and closes itself after a fatal error. */
-export function standaloneClient(node: Node, admin: LocalAdmin, tracer: Tracer, stop: () => Promise<void>): Client {
+export function standaloneClient(
+  node: Node,
+  admin: LocalAdmin,
+  tracer: Tracer,
+  stop: () => Promise<void>,
+  observer?: CallObserver,
+): Client {
   /** Unlike `store.failure`, it is also set after the store has stopped. */
   let fatal: Error | undefined
   const failure = (): Error | undefined => {
@@ -52,7 +58,7 @@ export function standaloneClient(node: Node, admin: LocalAdmin, tracer: Tracer, 
       if (error !== undefined) throw error
     })
   }
-  const tracing = { tracer, clock: systemClock }
+  const tracing = { tracer, clock: systemClock, observer }
   const client = new RouterClient(node.router, close, tracing, newClientWorld(), undefined, admin.send, failure)
   // The application's own call of `close` receives the error.
   node.failed

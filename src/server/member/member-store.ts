@@ -66,7 +66,7 @@ function toEmbeddedStore(running: RunningStore, release: () => void): EmbeddedSt
     settle(stopped)
     return stopped
   }
-  const tracing = { tracer: services.tracing, clock: systemClock }
+  const tracing = { tracer: services.tracing, clock: systemClock, observer: running.parts.calls }
   const failure = (): Error | undefined => fatal && storeFailed(fatal)
   const client = new RouterClient(node.router, stop, tracing, newClientWorld(), undefined, admin.send, failure)
   void node.failed.then(async (error) => {

@@ -35,6 +35,7 @@ const COLUMNS: readonly Column<SlowRequestDocument>[] = [
   { name: 'key', value: ({ key }) => (key === undefined ? undefined : printable(key)) },
   { name: 'requestId', value: ({ requestId }) => printable(requestId) },
   { name: 'sentence', value: ({ sentence }) => printable(sentence) },
+  { name: 'operation', value: ({ operation }) => (operation === undefined ? undefined : printable(operation)) },
 ]
 
 export function addSlow(parent: Command, registry: Registry): void {
@@ -64,6 +65,7 @@ export function addSlow(parent: Command, registry: Registry): void {
 function linesOf({
   ts,
   tookMs,
+  operation,
   method,
   route,
   key,
@@ -77,6 +79,7 @@ function linesOf({
   const what = key === undefined ? route : route.replace('{key}', () => displayJsonKey({ key, keyEncoding }))
   const where = shard === undefined ? '' : `  shard ${shard}`
   const others = untold === undefined ? '' : ` (and ${untold} more in that second)`
-  const head = `${ts}  ${String(Math.round(tookMs)).padStart(5)} ms  ${method} ${what}  ${status}${where}  at ${store}${others}`
+  const origin = operation === undefined ? '' : `, embedded ${operation}`
+  const head = `${ts}  ${String(Math.round(tookMs)).padStart(5)} ms  ${method} ${what}  ${status}${where}  at ${store}${origin}${others}`
   return `${printable(head)}\n    ${printable(sentence)}`
 }

@@ -63,6 +63,12 @@ export const slowRequest = z
     store: z.string().describe('The store whose gateway received the request'),
     requestId: z.string(),
     traceId: z.string().optional(),
+    operation: z
+      .string()
+      .optional()
+      .describe(
+        "Names an application's call on an embedded store. The next three fields are those of its HTTP equivalent.",
+      ),
     method: z.string(),
     route: z.string().describe('The route template, without keys'),
     status: z.int(),

@@ -18,7 +18,7 @@ type ReportedRequest = Omit<SlowRequestDocument, 'sentence'>
 
 const SLOW_PARTS = schemas.slowRequest.shape.parts.keyof().options
 const COLUMNS = ['ts', 'store', 'method', 'route', 'status', 'tookMs', 'shard', 'servedBy'] as const
-const LAST_COLUMNS = ['key', 'requestId', 'traceId', 'sentence'] as const
+const LAST_COLUMNS = ['key', 'requestId', 'traceId', 'sentence', 'operation'] as const
 
 export function slowRoutes(options: GatewayOptions): RouteDefinition[] {
   return [

@@ -246,6 +246,7 @@ const PERFORMANCE: Dashboard = {
         }),
         HTTP,
         'flotilla_http_requests_in_progress',
+        'flotilla_embedded_call_duration_seconds',
         'flotilla_router_calls_total',
         'flotilla_router_attempts_total',
         'flotilla_router_failures_total',
