@@ -28,7 +28,7 @@ export interface KnownRangeLimits {
   readonly extensionDeletes: number
 }
 
-const LIMITS_DEFAULT: KnownRangeLimits = { keysMax: 128, tombstonesPerKey: 8, extensionDeletes: 1024 }
+const LIMITS_DEFAULT: KnownRangeLimits = { keysMax: 128, tombstonesPerKey: 8, extensionDeletes: 256 }
 /** For tests with few keys: every scan is remembered, and ranges soon shrink and are extended. */
 export const EAGER_KNOWN_RANGES: KnownRangeLimits = { keysMax: 4, tombstonesPerKey: 0, extensionDeletes: 2 }
 
@@ -37,7 +37,7 @@ const RANGE_KEYS = 8
 const RANGES_MAX = 256
 const BYTES_MAX = 8 * 1024 * 1024
 /** Limits the background work for a range that is no longer scanned. */
-const EXTENSIONS_MAX = 1024
+const EXTENSIONS_MAX = 4096
 /** Every write is compared with each observed scan. */
 const OBSERVATIONS_MAX = 32
 /** A scan is not remembered if more is written to its range while it runs. */
