@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { LIMITS } from '../../src/base/index.ts'
 import { errorValue, type Reply, type Request } from '../../src/protocol/index.ts'
 import type { Router, Snapshot } from '../../src/router/index.ts'
+import type { Replica } from '../../src/store/index.ts'
 import { furtherUsage, type ViewUsage } from '../../src/store/views/view-limits.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster, WAIT_MS } from './cluster.ts'
@@ -90,8 +91,20 @@ async function repeat(
   return { commits: acknowledged.reduce((sum, count) => sum + count), snapshotsMin: Math.min(...snapshots) }
 }
 
+async function barrierShare(replica: Replica, periodMs: number): Promise<number> {
+  let barrierMs = 0
+  for (let ms = 0; ms < periodMs; ms++) {
+    await sleep(1)
+    if (replica.barrier !== undefined) barrierMs++
+  }
+  return barrierMs / periodMs
+}
+
 async function assertKeepsRate(cluster: TestCluster, readers: readonly Reader[], periodMs = PERIOD_MS): Promise<void> {
-  const beside = await repeat(cluster, readers, periodMs)
+  const replica = await cluster.leader(cluster.store('s1').map.map.shards[1]?.id ?? assert.fail())
+  const [beside, share] = await Promise.all([repeat(cluster, readers, periodMs), barrierShare(replica, periodMs)])
+  // The moving average of the barriers starts at zero, so a short period exceeds the long-run share of a fifth.
+  assert.ok(share > 0 && share < 0.4, `barriers took ${share} of the time`)
   const alone = await repeat(cluster, [], periodMs)
   const figures = JSON.stringify({ beside, alone: alone.commits })
   assert.ok(beside.commits >= (2 / 3) * alone.commits && beside.snapshotsMin >= 3, figures)
