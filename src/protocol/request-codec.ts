@@ -94,6 +94,7 @@ const KINDS = [
   'discard-view-range',
   'admit-barrier',
   'await-barrier',
+  'end-drain',
 ] as const satisfies readonly Request['kind'][]
 
 const CODES = Object.fromEntries(KINDS.map((kind, code) => [kind, code])) as Record<Request['kind'], number>

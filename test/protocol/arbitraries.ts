@@ -271,6 +271,7 @@ export const coldRequest: fc.Arbitrary<Request> = fc.oneof(
   ),
   fc.record({ kind: fc.constant('admit-barrier' as const), shards: shardsAsked }),
   fc.record({ kind: fc.constant('await-barrier' as const), shard: u48 }),
+  fc.record({ kind: fc.constant('end-drain' as const), round: u32 }),
   fc.record(
     { kind: fc.constant('drain' as const), shards: shardsAsked, round: u32 },
     { requiredKeys: ['kind', 'shards'] },

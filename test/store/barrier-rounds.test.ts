@@ -282,3 +282,57 @@ test('a snapshot that is not admitted in time reports the other snapshots, and n
     await cluster.ask('s1', { kind: 'drain', shards: first?.shards ?? [], round: 1 })
     await assert.rejects(cluster.router.snapshot(ALL, { timeoutMs: 200 }), { code: 'NOT_READY', retryable: true })
   }))
+
+test('a stuck transaction costs those of other shards one drain, and snapshots resume with its end', () =>
+  withLeaders(async (cluster, leaders) => {
+    const stuck = await cluster.leader(leaders[2]?.shards[0]?.shard ?? assert.fail())
+    const store = cluster.store('s3')
+    const submit = store.submit.bind(store)
+    await poll('no locks', WAIT_MS, () => stuck.machine.locks === undefined)
+    let drains = 0
+    store.submit = (call) => {
+      if (call.request.kind === 'drain') drains++
+      if (call.request.kind !== 'write' || stuck.machine.locks === undefined) submit(call)
+    }
+    await write(cluster.router, 0, 1).catch(() => {})
+    const taking = assert.rejects(cluster.router.snapshot(ALL, { timeoutMs: 3_000 }), /has unfinished transactions/)
+    const operations = ['b', 'l'].map(
+      (key) => ({ kind: 'put', key, value: Buffer.from('v'), condition: { kind: 'none' } }) as const,
+    )
+    for (const untilMs = performance.now() + 3_000; performance.now() < untilMs; )
+      await cluster.router.commit({ checks: [], ranges: [], operations }, { timeoutMs: 1_000 })
+    await taking
+    assert.equal(drains, 1)
+    store.submit = submit
+    await poll('the locks are released', WAIT_MS, () => stuck.machine.locks === undefined)
+    assert.ok((await repeat(cluster, [readerOf(cluster.router, 1)])).snapshotsMin >= 3)
+  }))
+
+test('a round that fails ends its drains on the other stores', () =>
+  withLeaders(async (cluster, [first]) => {
+    const replica = await cluster.leader(first?.shards[0]?.shard ?? assert.fail())
+    const error = errorValue('OVERLOADED', 'too many requests')
+    for (const step of ['drain', 'pin']) {
+      // A rejection by the request handler leaves the store's own drain behind.
+      const rejecting = step === 'drain' ? 's3' : 's1'
+      let isRejecting = true
+      onRequest(cluster, ({ kind }, store) =>
+        kind === step && store === rejecting && isRejecting ? { kind: 'error', error } : undefined,
+      )
+      await assert.rejects(cluster.router.snapshot(ALL, {}), { code: 'OVERLOADED' })
+      isRejecting = false
+      await sleep(2 * DELAY_MS)
+      assert.equal(replica.barrier, undefined, step)
+    }
+  }))
+
+test('a drain that expires without a pin does not lengthen the next one', () =>
+  withLeaders(async (cluster, [first]) => {
+    const shards = first?.shards ?? assert.fail()
+    const replica = await cluster.leader(shards[0]?.shard ?? assert.fail())
+    for (const round of [1, 2]) {
+      await cluster.ask('s1', { kind: 'drain', shards, round })
+      await sleep(300)
+      assert.equal(replica.barrier, undefined)
+    }
+  }))

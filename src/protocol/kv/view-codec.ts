@@ -4,6 +4,7 @@
  *   request admit-barrier  [[shard, range epoch, ...]]
  *   request await-barrier  [shard]
  *   request drain      [[shard, range epoch, ...], round?]
+ *   request end-drain  [round]
  *   request pin        [[shard, range epoch, ...], start, end or null, restMs, is a backup?, token name?, round?,
  *                      number of further views?]
  *   request revisions  [[shard, range epoch, ...], start, end or null, linearizable]
@@ -42,6 +43,8 @@ export function viewRequestToPlain(request: ViewRequest): readonly unknown[] {
       return [request.shard]
     case 'drain':
       return [shardsToPlain(request), request.round ?? null]
+    case 'end-drain':
+      return [request.round]
     case 'pin':
       return [
         shardsToPlain(request),
@@ -88,6 +91,8 @@ export function readViewRequest(kind: ViewRequest['kind'], fields: FieldReader):
       return { kind, shard: fields.count() }
     case 'drain':
       return { kind, shards: readRequestedShards(fields), ...fields.optional(() => ({ round: fields.count() })) }
+    case 'end-drain':
+      return { kind, round: fields.count() }
     case 'pin':
       return {
         kind,

@@ -45,6 +45,8 @@ export type ViewRequest =
       /** Names an admitted round. Routers before 0.7.0 omit it, so their drain waits for admission itself. */
       readonly round?: number
     }
+  /** Ends the `drain` of a round that has failed. Added in 0.7.0. */
+  | { readonly kind: 'end-drain'; readonly round: number }
   /**
    * Pins the shards' part of the range, with a write barrier of at most `restMs`. It is 0 if these shards cover the
    * whole range; then there is no barrier, and `drain` and `release` are skipped.

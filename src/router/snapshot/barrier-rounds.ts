@@ -9,6 +9,8 @@
  * 4. `release` confirms that each barrier held since its pin. All views therefore equal the cluster's state at the
  *    instant between phases 3 and 4.
  *
+ * A round that fails sends `end-drain`, so that healthy stores do not wait for a pin that will not come.
+ *
  * A call can join until the pins are sent, and no later: its snapshot must show a time after the call. Rounds of other
  * ranges and other routers are admitted together, so they share the barrier too.
  */
@@ -125,6 +127,7 @@ export class BarrierRounds {
     if (failure === undefined) {
       const drained = await this.#sendAll(round, (shards) => ({ kind: 'drain', shards, round: id }))
       failure = rejectionIn(context, targets, drained, 'done')
+      if (failure !== undefined) this.#endDrains(round)
     }
     this.#close(round)
     if (failure !== undefined) {
@@ -161,9 +164,16 @@ export class BarrierRounds {
         ({ kind: 'view', view: (parts[i] as SnapshotPart).pinned.view, step: 'release' }) as const
       failure = rejectionIn(context, targets, await this.#sendAll(round, release, RESPONSE_MS), 'done')
     }
+    // A store that no longer leads all of its shards has rejected the pin without ending its drain.
+    if (parts.length < targets.length) this.#endDrains(round)
     const count = failure === undefined ? Math.min(...views.map(({ length }) => length)) : 0
     for (const own of views) closeParts(context, own.slice(count))
     return failure ?? Array.from({ length: count }, (_, i) => views.map((own) => own[i] as SnapshotPart))
+  }
+
+  /** Best effort, because a drain expires. */
+  #endDrains({ id, targets }: Round): void {
+    void sendAll(this.#context, targets, () => ({ kind: 'end-drain', round: id }), RESPONSE_MS)
   }
 
   #sendAll(

@@ -87,8 +87,9 @@ async function withRetries(
       throw new FlotillaError(errorValue('ABORTED', 'the request was aborted', { retryable: true }))
     if (isFinal) throw new FlotillaError(error)
     if (usedBarrier) failedBarriers++
-    // A store that had no time to respond is not known to be down. Routing errors explain even less.
-    if (cause?.code !== 'NOT_READY' || !isCutShort || error.code !== 'NO_LEADER') cause = error
+    // A store that had no time to respond or to admit the call says less than an earlier rejection.
+    const isUnexplained = isCutShort && (error.code === 'NO_LEADER' || error.code === 'NOT_READY')
+    if (cause?.code !== 'NOT_READY' || !isUnexplained) cause = error
     const pauseMs = Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** retries)
     if (failedBarriers >= TRIES_MAX || clock.nowMs() + pauseMs >= deadlineMs) throw notTaken(failure, cause)
     if (!(await context.backoffs.pause(pauseMs))) throw new FlotillaError(context.channel.closedError)

@@ -31,6 +31,8 @@ export class WriteBarrier {
   raisedMs = 0
   /** Whether the barrier has delayed or rejected a write. */
   hasDelayed = false
+  /** Whether any holder did more than drain. */
+  hasBlocked = false
   /** The coordinators of rejected transactions, which get their response when the barrier is lifted. */
   readonly awaiting: Call[] = []
 
@@ -38,6 +40,7 @@ export class WriteBarrier {
     if (this.#holders.size === 0) this.raisedMs = nowMs
     this.#holders.add(holder)
     if (holder.isDraining || ++this.#blockers > 1) return
+    this.hasBlocked = true
     this.#blockingSinceMs = nowMs
     this.#admitsQueued = hasQueued
   }

@@ -165,6 +165,7 @@ export class RequestHandler {
       default:
         if ('view' in request) this.#store.views.handle(call, request)
         else if (request.kind === 'await-barrier') this.#awaitBarrier(call, request.shard)
+        else if (request.kind === 'end-drain') this.#store.views.endDrain(call, request.round)
         else this.#clusterRequest(call, request)
     }
   }

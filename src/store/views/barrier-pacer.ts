@@ -9,9 +9,13 @@
  * would drift apart: a store that admits a drain early waits for the others, and would be late by a multiple next time.
  *
  * An admitted snapshot is never delayed again, because other stores hold their barriers for it. It may thus cut a gap
- * short, which leaves more debt. Safety depends on none of this.
+ * short, which leaves more debt.
+ *
+ * A drain that times out is not repeated while a transaction that outlasted it holds its locks. A stuck transaction thus
+ * costs the others one drain, however often snapshots are retried. Safety depends on none of this.
  */
 import type { Clock, Timer } from '../../base/index.ts'
+import type { KvHolder } from '../../machine/index.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { WriteBarrier } from '../replica/write-barrier.ts'
 
@@ -28,8 +32,10 @@ interface Pace {
   /** The debt at `liftedMs`. */
   debtMs: number
   liftedMs: number
-  /** The duration of the last barrier. */
-  lastMs: number
+  /** The duration of the last barrier that reached a pin, or of a later drain that was too short. */
+  neededMs: number
+  /** The transactions that were open when the last drain timed out. */
+  overdue: readonly KvHolder[]
   waiting: (() => void)[]
   timer: Timer | undefined
 }
@@ -60,17 +66,35 @@ export class BarrierPacer {
 
   /** The longest time for which a drain of these shards may reject transactions. */
   drainLimitMs(replicas: readonly Replica[]): number {
-    const lastMs = replicas.reduce((longest, replica) => Math.max(longest, this.#paceOf(replica).lastMs), 0)
-    return Math.min(DRAIN_MS_MAX, Math.max(DRAIN_MS_MIN, DRAIN_FACTOR * lastMs))
+    const neededMs = replicas.reduce((longest, replica) => Math.max(longest, this.#paceOf(replica).neededMs), 0)
+    return Math.min(DRAIN_MS_MAX, Math.max(DRAIN_MS_MIN, DRAIN_FACTOR * neededMs))
+  }
+
+  /** Records that these shards still had transactions after a drain of `tookMs`. */
+  drainTimedOut(unsettled: readonly Replica[], tookMs: number): void {
+    for (const replica of unsettled) {
+      const pace = this.#paceOf(replica)
+      pace.neededMs = Math.max(pace.neededMs, tookMs)
+      pace.overdue = replica.machine.locks?.all.map(({ holder }) => holder) ?? []
+    }
+  }
+
+  /** Whether a transaction that outlasted the shard's last drain is still open. */
+  hasOverdue(replica: Replica): boolean {
+    const pace = this.#paceOf(replica)
+    pace.overdue = pace.overdue.filter((holder) => replica.machine.locks?.get(holder) !== undefined)
+    return pace.overdue.length > 0
   }
 
   /** Starts the gap after the replica's last holder has left the barrier. */
-  lifted(replica: Replica, { raisedMs, hasDelayed }: WriteBarrier): void {
+  lifted(replica: Replica, { raisedMs, hasDelayed, hasBlocked }: WriteBarrier): void {
     const pace = this.#paceOf(replica)
     const nowMs = this.#clock.nowMs()
-    pace.lastMs = nowMs - raisedMs
+    const tookMs = nowMs - raisedMs
+    // A drain without a pin has waited for another store's failure, which says nothing about this shard.
+    if (hasBlocked) pace.neededMs = tookMs
     pace.debtMs = Math.max(0, pace.debtMs - (raisedMs - pace.liftedMs))
-    if (hasDelayed) pace.debtMs += pace.lastMs * (1 / BARRIER_SHARE - 1)
+    if (hasDelayed) pace.debtMs += tookMs * (1 / BARRIER_SHARE - 1)
     pace.debtMs = Math.min(pace.debtMs, GAP_MS_MAX / BARRIER_SHARE)
     pace.liftedMs = nowMs
     pace.timer?.cancel()
@@ -92,7 +116,7 @@ export class BarrierPacer {
   #paceOf(replica: Replica): Pace {
     let pace = this.#paces.get(replica)
     if (pace === undefined) {
-      pace = { debtMs: 0, liftedMs: this.#clock.nowMs(), lastMs: 0, waiting: [], timer: undefined }
+      pace = { debtMs: 0, liftedMs: this.#clock.nowMs(), neededMs: 0, overdue: [], waiting: [], timer: undefined }
       this.#paces.set(replica, pace)
     }
     return pace

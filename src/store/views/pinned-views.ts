@@ -1,6 +1,7 @@
 import type { Clock, ClusterTime, MemoryBudget, Random } from '../../base/index.ts'
 import { EMPTY_BYTES, extended, LIMITS } from '../../base/index.ts'
 import {
+  type ErrorValue,
   errorValue,
   type Item,
   type KeySpan,
@@ -149,16 +150,36 @@ export class PinnedViews {
     else begin()
   }
 
+  endDrain(call: Call, round: number): void {
+    this.#endDrains(round)
+    call.respond({ kind: 'done' })
+  }
+
+  /** Ends the completed drains of a round. Other rounds keep theirs, or their pins would meet new transactions. */
+  #endDrains(round: DrainOwner): void {
+    for (const [drain, owner] of this.#drains) {
+      if (owner !== round || !drain.isSettled) continue
+      drain.end()
+      this.#drains.delete(drain)
+    }
+  }
+
   /** Flushes a large overlay, and then waits for the pacer. Either `admitted` or a rejection responds to the call. */
   #whenAdmitted(call: Call, replicas: readonly Replica[], admitted: () => void): void {
     const { clock, data, flush } = this.#options
+    const rejectsOverdue = (): boolean => {
+      const stuck = replicas.find((replica) => this.#pacer.hasOverdue(replica))
+      if (stuck !== undefined) respondWithError(call, hasUnfinished(stuck))
+      return stuck !== undefined
+    }
+    if (rejectsOverdue()) return
     let isWaiting = true
     const end = (rejection: string | undefined): void => {
       if (!isWaiting) return
       isWaiting = false
       timer.cancel()
-      if (rejection === undefined) admitted()
-      else respondWithError(call, notReady(replicas[0]?.group ?? 0, rejection))
+      if (rejection !== undefined) respondWithError(call, notReady(replicas[0]?.group ?? 0, rejection))
+      else if (!rejectsOverdue()) admitted()
     }
     const timer = clock.after(ADMISSION_SHARE * (call.deadlineMs - call.arrivedMs), () =>
       end('the store is busy with writes and other snapshots'),
@@ -183,13 +204,8 @@ export class PinnedViews {
   /** Each replica must lead a serving shard. */
   pin(call: Call, replicas: readonly Replica[], request: PinRequest): void {
     this.#pin(call, replicas, request)
-    if (request.restMs === 0) return
-    // The pin's own barrier has taken over. Other rounds keep their drains, or their pins would meet new transactions.
-    for (const [drain, owner] of this.#drains) {
-      if (owner !== (request.round ?? call.caller) || !drain.isSettled) continue
-      drain.end()
-      this.#drains.delete(drain)
-    }
+    // The pin's own barrier has taken over.
+    if (request.restMs > 0) this.#endDrains(request.round ?? call.caller)
   }
 
   #pin(call: Call, replicas: readonly Replica[], request: PinRequest): void {
@@ -251,22 +267,21 @@ export class PinnedViews {
     settled: () => void,
   ): SharedBarrier {
     const { clock, store } = this.#options
+    const startedMs = clock.nowMs()
     const shared: SharedBarrier = new SharedBarrier({
       replicas,
       clock,
       wake: (replica) => store.loop.wake(replica),
-      limitMs: Math.max(0, Math.min(limitMs, call.deadlineMs - clock.nowMs())),
+      limitMs: Math.max(0, Math.min(limitMs, call.deadlineMs - startedMs)),
       isDraining,
       settled,
       onLifted: (replica, barrier) => this.#pacer.lifted(replica, barrier),
       over: (unsettled) => {
         this.#drains.delete(shared)
         this.#pending.delete(shared)
-        if (unsettled === undefined) return
-        const description = isDraining
-          ? 'has unfinished transactions'
-          : 'did not reach the write barrier: its writes are slow'
-        respondWithError(call, notReady(unsettled.group, `shard ${unsettled.group} ${description}`))
+        if (isDraining) this.#pacer.drainTimedOut(unsettled, clock.nowMs() - startedMs)
+        const [late] = unsettled
+        if (late !== undefined) respondWithError(call, isDraining ? hasUnfinished(late) : hasSlowWrites(late))
       },
     })
     return shared
@@ -439,6 +454,14 @@ export class PinnedViews {
     for (const barrier of [...this.#drains.keys(), ...this.#pending.keys()]) barrier.end()
     for (const view of this.#views.values()) this.#forceRelease(view, 'the store was stopped')
   }
+}
+
+function hasUnfinished({ group }: Replica): ErrorValue {
+  return notReady(group, `shard ${group} has unfinished transactions`)
+}
+
+function hasSlowWrites({ group }: Replica): ErrorValue {
+  return notReady(group, `shard ${group} did not reach the write barrier: its writes are slow`)
 }
 
 function holderOf({ isBackup }: ViewUsage): ViewHolder {

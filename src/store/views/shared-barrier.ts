@@ -17,8 +17,8 @@ export interface BarrierOptions {
   readonly settled: () => void
   /** Called for each replica whose barrier has no other holder when this one ends. */
   readonly onLifted: (replica: Replica, barrier: WriteBarrier) => void
-  /** Called on timeout, with a replica that did not settle, if any. */
-  readonly over: (unsettled: Replica | undefined) => void
+  /** Called on timeout, with the replicas that did not settle. */
+  readonly over: (unsettled: readonly Replica[]) => void
 }
 
 /** An older barrier cannot be joined, which bounds the wait of a write however late the pins of a round arrive. */
@@ -38,7 +38,7 @@ export class SharedBarrier implements BarrierHolder {
     this.isDraining = options.isDraining
     this.#unsettled = new Map(replicas.map((replica) => [replica.group, replica]))
     this.#timer = clock.after(limitMs, () => {
-      const [unsettled] = this.#unsettled.values()
+      const unsettled = [...this.#unsettled.values()]
       this.end()
       options.over(unsettled)
     })

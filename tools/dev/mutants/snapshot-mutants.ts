@@ -77,6 +77,14 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     breaks: 'transactions keep two thirds of their rate',
   },
   {
+    id: 'drain again for a stuck transaction',
+    area: 'snapshots',
+    file: 'src/store/views/barrier-pacer.ts',
+    before: 'return pace.overdue.length > 0',
+    after: 'return pace.overdue.length < 0',
+    breaks: 'a stuck transaction costs the others one drain',
+  },
+  {
     id: 'drain for an older router without admission',
     area: 'snapshots',
     file: 'src/store/views/pinned-views.ts',
@@ -96,7 +104,7 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     id: 'end the drains of other rounds',
     area: 'snapshots',
     file: 'src/store/views/pinned-views.ts',
-    before: 'owner !== (request.round ?? call.caller) || !drain.isSettled',
+    before: 'owner !== round || !drain.isSettled',
     after: 'owner === null || !drain.isSettled',
     breaks: 'no transaction is open when the pins arrive',
   },
