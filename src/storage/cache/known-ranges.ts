@@ -150,19 +150,25 @@ export class KnownRanges {
   }
 
   /** Builds only the values that are needed. */
-  writeRun({ keys, valueAt }: SortedRun): void {
+  writeRun(run: SortedRun): void {
+    const { keys, valueAt } = run
     for (const observation of this.#observations) {
       const { start, end } = observation.scan
       for (let i = lowerBound(keys, start); i < keys.length && (keys[i] as DataKey) < end; i++)
         this.#note(observation, keys[i] as DataKey, valueAt(i))
     }
     const from = Math.max(0, this.#lastStartingBy(keys[0] as DataKey))
-    for (const range of this.#ranges.slice(from, this.#lastStartingBy(keys.at(-1) as DataKey) + 1)) {
+    // The range above the run may be reversed, and continue into it.
+    const ranges = this.#ranges.slice(from, this.#lastStartingBy(keys.at(-1) as DataKey) + 2)
+    for (const range of ranges) {
       this.#bytes -= range.bytes
       for (let i = lowerBound(keys, range.start); i < keys.length && (keys[i] as DataKey) < range.end; i++)
         range.write(keys[i] as DataKey, valueAt(i))
       this.#bytes += range.bytes
+      if (range.isDrained) this.#countDeletesBeyond(range, run)
     }
+    // An extension reads the ranges, so all of them must be current.
+    for (const range of ranges) this.#extendIfBehind(range)
     this.#evict()
   }
 
@@ -194,6 +200,14 @@ export class KnownRanges {
     range.write(key, value)
     this.#bytes += range.bytes
     this.#extendIfBehind(range)
+  }
+
+  /** Examines no more writes than an extension needs, because the values of a run are costly to build. */
+  #countDeletesBeyond(range: KnownRange, { keys, valueAt }: SortedRun): void {
+    const { scan } = range
+    const from = lowerBound(keys, scan.reverse ? scan.start : range.end)
+    const to = Math.min(lowerBound(keys, scan.reverse ? range.start : scan.end), from + this.#limits.extensionDeletes)
+    for (let i = from; i < to; i++) if (valueAt(i) === null) range.deletesBeyond++
   }
 
   #extendIfBehind(range: KnownRange): void {

@@ -66,9 +66,14 @@ export function captureOverlay(generations: readonly OverlayGeneration[], option
     values.push(value)
     if (value === null) continue
     live++
-    bytes += key.length + (options.keysOnly ? 0 : value.length)
+    bytes += key.length + keptBytes(value, options)
   }
   return { keys, values }
+}
+
+/** The bytes of a value that a page holds. A slice that counted more could end before its page does. */
+function keptBytes({ length }: Uint8Array, { keysOnly, headBytes = length }: ScanOptions): number {
+  return keysOnly ? 0 : Math.min(length, headBytes)
 }
 
 function openCursors(
@@ -231,10 +236,10 @@ export class PageBuilder {
   }
 
   #kept(value: Uint8Array): Uint8Array {
-    const { keysOnly, headBytes } = this.#options
-    if (keysOnly) return EMPTY_BYTES
+    const bytes = keptBytes(value, this.#options)
+    if (bytes === value.length) return value
     // Copy, because a view would retain the whole value.
-    return headBytes === undefined || value.length <= headBytes ? value : new Uint8Array(value.subarray(0, headBytes))
+    return bytes === 0 ? EMPTY_BYTES : new Uint8Array(value.subarray(0, bytes))
   }
 
   finish(): ScanPage {

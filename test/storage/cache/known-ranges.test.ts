@@ -71,6 +71,12 @@ class Queue {
     }
   }
 
+  deleteRun(from: number, to: number): void {
+    const keys = Array.from({ length: to - from }, (_, i) => this.keyAt(from + i)).sort()
+    this.store.writeRun(1, runOf(keys, new Array(keys.length).fill(null)))
+    for (const key of keys) this.model.delete(key)
+  }
+
   flush(): Promise<void> {
     this.store.setState(1, bytes('state'))
     return this.store.flush()
@@ -140,6 +146,31 @@ for (const reverse of [false, true]) {
       await nextTurn()
     }
     assert.ok(((await queue.scan()) ?? 8_000) > 6_900)
+  })
+
+  test(`${direction}, range deletes extend a known range too`, async (t) => {
+    for (const length of [100, 1_000]) {
+      const queue = await queueOf(t, reverse, 5_000)
+      await queue.scan()
+      for (let head = 1_000; head < 4_000; head += length) {
+        queue.deleteRun(head, head + length)
+        await nextTurn()
+      }
+      const position = (await queue.scan()) ?? 4_000
+      assert.ok(position > 3_700, `the scan continued at ${position}`)
+    }
+  })
+
+  test(`${direction}, a scan of truncated values sees all unflushed writes, and leaves whole values`, async (t) => {
+    const queue = await queueOf(t, reverse)
+    queue.put(1_000, 1_010, 'new'.padEnd(100))
+    queue.delete(1_010)
+    const { items } = await queue.store.scan({ ...queue.page, headBytes: 3, bytesMax: 250 })
+    assert.deepEqual(
+      items.map(({ value }) => Buffer.from(value).toString()),
+      [...new Array(10).fill('new'), ...new Array(10).fill('val')],
+    )
+    assert.equal(await queue.scan(), undefined)
   })
 
   test(`${direction}, puts, runs and their rollback show in a known range`, async (t) => {
