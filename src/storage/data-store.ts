@@ -218,7 +218,7 @@ export interface ScrubStats {
 
 /** The record cache in this process. */
 export interface CacheStats {
-  /** Lookups of user keys without an unflushed write: those that `peek` answered, and those that went to the engine. */
+  /** Lookups of user keys without an unflushed write: those that memory answered, and those that went to the engine. */
   readonly hits: number
   readonly misses: number
   readonly bytes: number
@@ -229,9 +229,13 @@ export interface DataStore {
   readonly bulk: BulkWork
   /**
    * Reads from memory only. Returns null if the key is known to be absent, and undefined if `getMany` is needed. The
-   * result may be a new copy each time. Pass `uncounted` unless this is a request's own lookup of the key.
+   * result may be a new copy each time. Pass `uncounted` unless this is a request's only lookup of the key.
    */
   peek(key: DataKey, use?: 'uncounted'): Uint8Array | null | undefined
+  /** Peeks at all keys. Returns undefined, and counts nothing, if one is not in memory or the copies exceed the limit. */
+  peekMany(keys: readonly DataKey[], copiedBytesMax: number): (Uint8Array | null)[] | undefined
+  /** Returns the bytes that `peek` would copy, or undefined if `getMany` is needed. It is not counted. */
+  probe(key: DataKey): number | undefined
   readonly cache: CacheStats
   /**
    * Returns the values at the time of the call, in the order of `keys`. Overlay misses share one engine read. With

@@ -59,7 +59,8 @@ async function answerTo(kind: 'get' | 'scan' | 'list', rangeEpoch: number, about
   const scheduler = new ReadScheduler(memory, systemClock, () => {})
   const page = { items: [{ key: 't', value: record }], more: false }
   const data = {
-    peek: () => (memory.reads.usedBytes > 0 ? undefined : record),
+    peekMany: () => (memory.reads.usedBytes > 0 ? undefined : [record]),
+    probe: () => (memory.reads.usedBytes > 0 ? undefined : 0),
     scan: async () => {
       // Simulate writes during the scan.
       Object.assign(replica.machine, { revision: 9 })

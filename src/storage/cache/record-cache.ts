@@ -77,6 +77,17 @@ export class RecordCache {
     return this.#log.recordAt(address)
   }
 
+  /** Returns the bytes that `get` would copy, or undefined if it would miss. */
+  probe(key: DataKey): number | undefined {
+    const address = this.#find(key)
+    return address === ABSENT ? undefined : this.#log.copiedBytesAt(address)
+  }
+
+  /** The bytes that `get` has copied to return this record. */
+  copiedBytesOf(record: Uint8Array): number {
+    return this.#log.copiedBytesOf(record)
+  }
+
   /** `key` must be a user key. */
   offer(version: number, key: DataKey, record: Uint8Array): void {
     if (version !== this.#version) return

@@ -158,6 +158,14 @@ export class OverlayDataStore implements DataStore {
     return this.#reads.peek(key, use === undefined)
   }
 
+  peekMany(keys: readonly DataKey[], copiedBytesMax: number): (Uint8Array | null)[] | undefined {
+    return this.#reads.peekMany(keys, copiedBytesMax)
+  }
+
+  probe(key: DataKey): number | undefined {
+    return this.#reads.probe(key)
+  }
+
   /** Whether the Bloom filter proves that the engine lacks this metadata row. */
   #lacks(row: DataKey): boolean {
     if (this.#metadataFilter.isStarted) return this.#metadataFilter.lacks(row)

@@ -38,6 +38,8 @@ export class ReadPath {
   #isStopped = false
   #hits = 0
   #misses = 0
+  /** The bytes copied out of the record cache since `peekMany` last began. */
+  #copiedBytes = 0
 
   constructor(parts: ReadPathParts) {
     this.#parts = parts
@@ -57,15 +59,42 @@ export class ReadPath {
     return { hits: this.#hits, misses: this.#misses, bytes: this.#records.bytes, bytesMax: this.#parts.cacheBytes }
   }
 
-  /** A use protects a cached record from eviction. */
-  peek(key: DataKey, isUse: boolean, isCounted = isUse): Uint8Array | null | undefined {
+  /** A use is counted if it hits, and protects a cached record from eviction. */
+  peek(key: DataKey, isUse: boolean): Uint8Array | null | undefined {
     const pending = this.#overlay.pending(key)
     if (pending !== undefined) return pending
-    if (key.charCodeAt(0) > 0xff)
-      return isMetadataRow(key) && this.#parts.engineLacks(key) ? null : this.#overlay.flushed(key)
-    const cached = this.#records.get(key, isUse) ?? this.#overlay.flushed(key)
-    if (isCounted && cached !== undefined) this.#hits++
+    if (key.charCodeAt(0) > 0xff) return this.#flushedRow(key)
+    const record = this.#records.get(key, isUse)
+    if (record !== undefined) this.#copiedBytes += this.#records.copiedBytesOf(record)
+    const cached = record ?? this.#overlay.flushed(key)
+    if (isUse && cached !== undefined) this.#hits++
     return cached
+  }
+
+  peekMany(keys: readonly DataKey[], copiedBytesMax: number): (Uint8Array | null)[] | undefined {
+    const hits = this.#hits
+    const values: (Uint8Array | null)[] = new Array(keys.length)
+    this.#copiedBytes = 0
+    for (let i = 0; i < keys.length; i++) {
+      const value = this.peek(keys[i] as DataKey, true)
+      if (value === undefined || this.#copiedBytes > copiedBytesMax) {
+        // The read that follows counts them.
+        this.#hits = hits
+        return undefined
+      }
+      values[i] = value
+    }
+    return values
+  }
+
+  probe(key: DataKey): number | undefined {
+    if (this.#overlay.pending(key) !== undefined) return 0
+    if (key.charCodeAt(0) > 0xff) return this.#flushedRow(key) === undefined ? undefined : 0
+    return this.#records.probe(key) ?? (this.#overlay.flushed(key) === undefined ? undefined : 0)
+  }
+
+  #flushedRow(key: DataKey): Uint8Array | null | undefined {
+    return isMetadataRow(key) && this.#parts.engineLacks(key) ? null : this.#overlay.flushed(key)
   }
 
   getMany(keys: readonly DataKey[], bounds: ReadBounds | undefined): Promise<(Uint8Array | undefined)[]> {
@@ -74,8 +103,7 @@ export class ReadPath {
     const positions: number[] = []
     for (let i = 0; i < keys.length; i++) {
       const key = keys[i] as DataKey
-      // Requests peek first, which has counted their hits.
-      const value = this.peek(key, true, false)
+      const value = this.peek(key, true)
       if (value === undefined) {
         missing.push(key)
         positions.push(i)

@@ -144,12 +144,14 @@ export class Applier {
       this.#fetchKeys(replica, needs.keys.slice(), count)
       return false
     }
+    // Counts the hits and keeps the records cached, as a fetch does.
+    for (const key of needs.keys) this.#data.peek(key)
     this.#apply(replica, count)
     return true
   }
 
   #areInMemory(keys: readonly DataKey[], from: number): boolean {
-    for (let i = from; i < keys.length; i++) if (this.#data.peek(keys[i] as DataKey) === undefined) return false
+    for (let i = from; i < keys.length; i++) if (this.#data.probe(keys[i] as DataKey) === undefined) return false
     return true
   }
 

@@ -1,5 +1,4 @@
 import {
-  appended,
   type Clock,
   type ClusterTime,
   EMPTY_BYTES,
@@ -32,6 +31,8 @@ import type { TracedWrites } from './traced-writes.ts'
 
 /** Allows for the record headers, so that a get whose values fit in a reply is never cut short. */
 const GET_BYTES_MAX = LIMITS.answerValuesBytesMax + 64 * LIMITS.batchOpsMax
+/** A get may copy this much out of the record cache without reserving it. */
+const FREE_COPY_BYTES = 256 * 1024
 
 /**
  * Serves reads from applied data once the loop has confirmed them: immediately from memory, or through the turn's
@@ -112,15 +113,18 @@ export class ReadServer {
 
   #get(replica: Replica, call: Call, request: GetRequest, confirmedMs: number, asOfMs: number): void {
     const { keys, precedence } = request
-    let values: (KvRecord | undefined)[] = []
+    const conflict = replica.machine.locks?.againstAny(keys, 'read')
+    // A get that may have to wait is read only afterwards, so that its keys are copied and counted once.
+    if (conflict === undefined && precedence === undefined)
+      if (this.#getFromMemory(replica, call, keys, confirmedMs, asOfMs)) return
     let misses = 0
+    let copiedBytes = 0
     for (const key of keys) {
-      const known = this.#data.peek(key, misses === 0 ? undefined : 'uncounted')
-      if (known !== undefined) {
-        if (misses === 0) values = appended(values, known === null ? undefined : readRecord(known))
-      } else if (++misses > this.#scheduler.sliceKeys) break
+      const bytes = this.#data.probe(key)
+      if (bytes === undefined) misses++
+      else copiedBytes += bytes
     }
-    const cost = this.#scheduler.getCost(misses > this.#scheduler.sliceKeys ? keys.length - values.length : misses)
+    const cost = this.#scheduler.getCost(misses) + (copiedBytes > FREE_COPY_BYTES ? copiedBytes : 0)
     if (cost > 0 && !this.#scheduler.admits(call, cost)) {
       this.#defer(replica, call, cost)
       return
@@ -128,7 +132,6 @@ export class ReadServer {
     const [key] = keys
     if (precedence !== undefined && key !== undefined && replica.isLeader)
       if (!this.#contention.admitRead(replica, call, key, precedence)) return
-    const conflict = replica.machine.locks?.againstAny(keys, 'read')
     if (conflict !== undefined) {
       if (request.consistency === 'linearizable') {
         this.#locked(replica, call, conflict)
@@ -136,14 +139,22 @@ export class ReadServer {
       }
       asOfMs = Number.NEGATIVE_INFINITY
     }
-    if (cost === 0) this.#respondToGet(replica, call, values, confirmedMs, asOfMs)
-    else this.#fetch(replica, call, keys, cost, confirmedMs, asOfMs)
+    if (cost > 0 || !this.#getFromMemory(replica, call, keys, confirmedMs, asOfMs))
+      this.#fetch(replica, call, keys, misses, cost, confirmedMs, asOfMs)
+  }
+
+  /** Returns whether it has responded. */
+  #getFromMemory(replica: Replica, call: Call, keys: readonly DataKey[], confirmedMs: number, asOfMs: number): boolean {
+    const values = this.#data.peekMany(keys, FREE_COPY_BYTES)
+    if (values !== undefined) this.#respondToGet(replica, call, values.map(readIfPresent), confirmedMs, asOfMs)
+    return values !== undefined
   }
 
   #fetch(
     replica: Replica,
     call: Call,
     keys: readonly DataKey[],
+    misses: number,
     cost: number,
     confirmedMs: number,
     asOfMs: number,
@@ -163,15 +174,12 @@ export class ReadServer {
         return
       }
       const found: (KvRecord | undefined)[] = []
-      for (let i = 0; i < keys.length; i++) {
-        const record = fetched[offset + i]
-        found.push(record === undefined ? undefined : readRecord(record))
-      }
+      for (let i = 0; i < keys.length; i++) found.push(readIfPresent(fetched[offset + i]))
       this.#respondToGet(replica, call, found, confirmedMs, asOfMs)
     }
     scheduler.start(cost)
     const { sliceKeys } = scheduler
-    if (cost <= scheduler.getCost(sliceKeys)) {
+    if (misses <= sliceKeys) {
       this.#fetcher.fetch(keys, run, (reason) => {
         scheduler.finish(cost, 0)
         this.#rejectCorrupt(replica, dataGeneration, call, reason)
@@ -357,6 +365,10 @@ type DataRead = Request & { readonly kind: 'get' | 'scan' | 'list' | 'decision' 
 function isDataRead(request: Request): request is DataRead {
   const { kind } = request
   return kind === 'get' || kind === 'scan' || kind === 'list' || kind === 'decision' || kind === 'locks'
+}
+
+function readIfPresent(record: Uint8Array | null | undefined): KvRecord | undefined {
+  return record === undefined || record === null ? undefined : readRecord(record)
 }
 
 /** A follower reports the load of its linearizable reads to the leader. */

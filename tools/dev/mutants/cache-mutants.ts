@@ -191,6 +191,20 @@ const ROWS: readonly Omit<Mutant, 'area'>[] = [
     breaks: EXACT,
   },
   {
+    id: 'end the overlay of a scan before its page of truncated values',
+    file: 'src/storage/overlay/overlay-scan.ts',
+    before: 'key.length + keptBytes(value, options)',
+    after: 'key.length + (options.keysOnly ? 0 : value.length)',
+    breaks: EXACT,
+  },
+  {
+    id: 'collect truncated values for a known range',
+    file: 'src/storage/overlay/overlay-scan.ts',
+    before: 'this.onRecord?.(key, value)',
+    after: 'this.onRecord?.(key, this.#kept(value))',
+    breaks: EXACT,
+  },
+  {
     id: 'let known ranges overlap',
     file: RANGES,
     before: 'other.part({ start: other.start, end: start })',

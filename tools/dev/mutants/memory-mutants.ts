@@ -27,6 +27,14 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
     breaks: 'engine reads reserve the most that they can return',
   },
   {
+    id: 'copy cached records without a reservation',
+    area: 'memory',
+    file: 'src/store/turn/read-server.ts',
+    before: 'else copiedBytes += bytes',
+    after: '',
+    breaks: 'a get reserves what it copies out of the cache',
+  },
+  {
     id: 'serve a backlog of reads newest first',
     area: 'memory',
     file: 'src/store/turn/read-queue.ts',
