@@ -1,6 +1,9 @@
 /**
  * Finds the subscribers of a changed key without scanning all of them. Single keys are in a hash map, and ranges in an
- * implicit interval tree over a sorted array. Subscribers with the same range share one entry.
+ * interval tree. Subscribers with the same range share one entry.
+ *
+ * The tree is a treap, so a change costs logarithmic time: replicas use the index while they apply entries. It is
+ * ordered by start and end key, and no node has a higher priority than its parent.
  */
 import { type Key, keySuccessor } from '../../../shard-map/index.ts'
 import type { KeySpan } from './positions.ts'
@@ -15,15 +18,23 @@ interface Group<T> {
   readonly subscriptions: Set<T>
 }
 
+interface Node<T> extends Group<T> {
+  readonly priority: number
+  left: Tree<T>
+  right: Tree<T>
+  /** The highest end key in its subtree. */
+  furthest: Key
+}
+
+type Tree<T> = Node<T> | undefined
+
 type Visit<T> = (subscriptions: ReadonlySet<T>) => void
 
 export class InterestIndex<T> {
   readonly #keys = new Map<Key, Group<T>>()
-  readonly #ranges = new Map<Key, Map<Key, Group<T>>>()
-  /** The ranges by start key. Undefined after a change, until the next lookup. */
-  #sorted: Group<T>[] | undefined
-  /** For each subtree, stored at its middle index, the highest end key. */
-  #furthest: Key[] = []
+  #ranges: Tree<T>
+  /** The state of a xorshift generator. A fixed seed keeps simulations reproducible. */
+  #priority = 0x2545f491
   #spans: readonly KeySpan[] | undefined
 
   /** Returns whether the span is new. */
@@ -33,16 +44,15 @@ export class InterestIndex<T> {
       known.subscriptions.add(subscription)
       return false
     }
-    const group = { start, end, subscriptions: new Set([subscription]) }
+    const subscriptions = new Set([subscription])
     this.#spans = undefined
     if (end === keySuccessor(start)) {
-      this.#keys.set(start, group)
+      this.#keys.set(start, { start, end, subscriptions })
       return true
     }
-    this.#sorted = undefined
-    const siblings = this.#ranges.get(start)
-    if (siblings === undefined) this.#ranges.set(start, new Map([[end, group]]))
-    else siblings.set(end, group)
+    const priority = this.#nextPriority()
+    const node = { start, end, subscriptions, priority, left: undefined, right: undefined, furthest: end }
+    this.#ranges = inserted(this.#ranges, node)
     return true
   }
 
@@ -50,77 +60,105 @@ export class InterestIndex<T> {
     const group = this.#groupOf(start, end)
     if (group === undefined || !group.subscriptions.delete(subscription) || group.subscriptions.size > 0) return
     this.#spans = undefined
-    if (this.#keys.get(start) === group) {
-      this.#keys.delete(start)
-      return
-    }
-    this.#sorted = undefined
-    const siblings = this.#ranges.get(start)
-    siblings?.delete(end)
-    if (siblings?.size === 0) this.#ranges.delete(start)
+    if (this.#keys.get(start) === group) this.#keys.delete(start)
+    else this.#ranges = without(this.#ranges, group)
   }
 
   /** Visits the subscribers of each span that contains the key. */
   find(key: Key, visit: Visit<T>): void {
     const exact = this.#keys.get(key)
     if (exact !== undefined) visit(exact.subscriptions)
-    if (this.#ranges.size === 0) return
-    const sorted = this.#sorted ?? this.#sort()
-    this.#search(sorted, 0, sorted.length, key, visit)
+    search(this.#ranges, key, visit)
   }
 
   /** Each subscribed span once, in no particular order. */
   get distinctSpans(): KeySpan[] {
-    const groups = [...this.#keys.values(), ...this.#allRanges()]
-    return groups.map(({ start, end }) => ({ start, end: end === OPEN ? undefined : end }))
+    return this.#groups().map(({ start, end }) => ({ start, end: end === OPEN ? undefined : end }))
   }
 
   /** The subscribed spans, sorted and disjoint. Neighbours are combined across gaps to return at most `most`. */
   spans(most: number): readonly KeySpan[] {
-    this.#spans ??= joinSpans([...this.#keys.values(), ...this.#allRanges()], most)
+    this.#spans ??= joinSpans(this.#groups(), most)
     return this.#spans
   }
 
   #groupOf(start: Key, end: Key): Group<T> | undefined {
     const single = this.#keys.get(start)
-    return single?.end === end ? single : this.#ranges.get(start)?.get(end)
+    if (single?.end === end) return single
+    let node = this.#ranges
+    while (node !== undefined && (node.start !== start || node.end !== end))
+      node = precedes(start, end, node) ? node.left : node.right
+    return node
   }
 
-  #allRanges(): Group<T>[] {
-    return [...this.#ranges.values()].flatMap((siblings) => [...siblings.values()])
+  #groups(): Group<T>[] {
+    const groups = [...this.#keys.values()]
+    collect(this.#ranges, groups)
+    return groups
   }
 
-  #sort(): Group<T>[] {
-    const sorted = this.#allRanges().sort((one, other) =>
-      one.start < other.start ? -1 : one.start > other.start ? 1 : 0,
-    )
-    this.#furthest = new Array<Key>(sorted.length)
-    this.#measure(sorted, 0, sorted.length)
-    this.#sorted = sorted
-    return sorted
+  #nextPriority(): number {
+    this.#priority ^= this.#priority << 13
+    this.#priority ^= this.#priority >>> 17
+    this.#priority ^= this.#priority << 5
+    return this.#priority
   }
+}
 
-  #measure(sorted: readonly Group<T>[], from: number, to: number): Key {
-    if (from >= to) return ''
-    const middle = (from + to) >>> 1
-    const [left, right] = [this.#measure(sorted, from, middle), this.#measure(sorted, middle + 1, to)]
-    let furthest = (sorted[middle] as Group<T>).end
-    if (left > furthest) furthest = left
-    if (right > furthest) furthest = right
-    this.#furthest[middle] = furthest
-    return furthest
-  }
+function precedes(start: Key, end: Key, other: Group<unknown>): boolean {
+  return start === other.start ? end < other.end : start < other.start
+}
 
-  #search(sorted: readonly Group<T>[], from: number, to: number, key: Key, visit: Visit<T>): void {
-    if (from >= to) return
-    const middle = (from + to) >>> 1
-    if ((this.#furthest[middle] as Key) <= key) return
-    this.#search(sorted, from, middle, key, visit)
-    const group = sorted[middle] as Group<T>
-    if (group.start > key) return
-    if (group.end > key) visit(group.subscriptions)
-    this.#search(sorted, middle + 1, to, key, visit)
+/** Sets the children of a node, and returns it. */
+function linked<T>(node: Node<T>, left: Tree<T>, right: Tree<T>): Node<T> {
+  node.left = left
+  node.right = right
+  node.furthest = node.end
+  if (left !== undefined && left.furthest > node.furthest) node.furthest = left.furthest
+  if (right !== undefined && right.furthest > node.furthest) node.furthest = right.furthest
+  return node
+}
+
+function inserted<T>(tree: Tree<T>, node: Node<T>): Node<T> {
+  if (tree === undefined) return node
+  if (precedes(node.start, node.end, tree)) {
+    const left = inserted(tree.left, node)
+    if (left.priority <= tree.priority) return linked(tree, left, tree.right)
+    return linked(left, left.left, linked(tree, left.right, tree.right))
   }
+  const right = inserted(tree.right, node)
+  if (right.priority <= tree.priority) return linked(tree, tree.left, right)
+  return linked(right, linked(tree, tree.left, right.left), right.right)
+}
+
+function without<T>(tree: Tree<T>, group: Group<T>): Tree<T> {
+  if (tree === undefined) return undefined
+  if (tree === group) return concatenated(tree.left, tree.right)
+  return precedes(group.start, group.end, tree)
+    ? linked(tree, without(tree.left, group), tree.right)
+    : linked(tree, tree.left, without(tree.right, group))
+}
+
+function concatenated<T>(lower: Tree<T>, upper: Tree<T>): Tree<T> {
+  if (lower === undefined || upper === undefined) return lower ?? upper
+  return lower.priority > upper.priority
+    ? linked(lower, lower.left, concatenated(lower.right, upper))
+    : linked(upper, concatenated(lower, upper.left), upper.right)
+}
+
+function search<T>(tree: Tree<T>, key: Key, visit: Visit<T>): void {
+  if (tree === undefined || tree.furthest <= key) return
+  search(tree.left, key, visit)
+  if (tree.start > key) return
+  if (tree.end > key) visit(tree.subscriptions)
+  search(tree.right, key, visit)
+}
+
+function collect<T>(tree: Tree<T>, groups: Group<T>[]): void {
+  if (tree === undefined) return
+  collect(tree.left, groups)
+  groups.push(tree)
+  collect(tree.right, groups)
 }
 
 function joinSpans(groups: readonly Group<unknown>[], most: number): readonly KeySpan[] {
