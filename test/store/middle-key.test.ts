@@ -70,6 +70,20 @@ for (const engine of engines) {
       const part = await partBefore(store, key)
       assert(part > 0.3 && part < 0.7, `${part} of the bytes come before ${key}`)
     })
+
+    test('a much shorter key is found outside the window of the middle', async (t) => {
+      const store = await openStore(engine.place())
+      t.after(() => store.close())
+      for (let i = 0; i < BIG_VALUES; i++)
+        store.put(
+          7,
+          `c/${i < 0.6 * BIG_VALUES ? 'ann' : 'bob'}/${'long'.repeat(9)}/${1_000 + i}`,
+          noise(BIG_VALUE_BYTES, i),
+        )
+      store.setState(7, noise(3, 1))
+      await store.flush()
+      assert.equal(await findMiddleKey(store, RANGE), 'c/b')
+    })
   })
 }
 
@@ -85,6 +99,14 @@ test('the split key is the shortest one near the middle', async () => {
     Array.from({ length: count }, (_, i) => `c/${owner}/${tail}/${1_000 + i}`)
   assert.equal(await splitKeyOf([...keysOf('ann', 505), ...keysOf('bob', 495)]), 'c/b')
   assert.equal(await splitKeyOf([...keysOf('ann', 700), ...keysOf('bob', 300)]), `c/ann/${tail}/15`)
+  assert.equal(await splitKeyOf([...keysOf('ann', 640), ...keysOf('bob', 360)]), 'c/b')
+  assert.equal(await splitKeyOf([...keysOf('ann', 360), ...keysOf('bob', 640)]), 'c/b')
+  assert.equal(await splitKeyOf([...keysOf('ann', 340), ...keysOf('bob', 660)]), `c/bob/${tail}/117`)
+  assert.equal(await splitKeyOf([...keysOf('ann', 560), ...keysOf('eve', 50), ...keysOf('joe', 390)]), 'c/e')
+  // Neither a small saving nor a large record justifies uneven halves.
+  const short = Array.from({ length: 1_000 }, (_, i) => `c/${i < 600 ? 'ann' : 'bob'}/${1_000 + i}`)
+  assert.equal(await splitKeyOf(short), 'c/ann/15')
+  assert.equal(await splitKeyOf([`c/ann/${tail}/1${'x'.repeat(30)}`, `c/ann/${tail}/2`, 'd']), `c/ann/${tail}/2`)
 })
 
 test('a separator lies between its keys, is text if they are, and has no shorter alternative', () => {

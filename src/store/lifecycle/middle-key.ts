@@ -1,7 +1,8 @@
 /**
  * Finds the split key that divides a range into halves of similar uncompressed size, without blocking the loop. Samples
  * narrow the range to a window, which is then scanned page by page. The key is the shortest one near the middle,
- * and need not exist. That also tends to keep the keys of one prefix together.
+ * and need not exist. That also tends to keep the keys of one prefix together. If it is still long, as within one
+ * tenant of `tenant/project/item`, a much shorter one further away is preferred, because resume tokens contain it.
  */
 import { shortestSeparator } from '../../base/index.ts'
 import { type DataKey, type DataStore, type KeyRange, sampleRange } from '../../storage/index.ts'
@@ -15,20 +16,60 @@ const NARROWINGS_MAX = 12
 const POSITIONS_MAX = 100_000
 /** A shorter key may be this share of the range's bytes away from the middle. */
 const TOLERANCE = 0.01
+/** A key that is shorter by `SAVING_BYTES_MIN` may be this far away. The larger half can then still grow by half. */
+const WIDE_TOLERANCE = 0.15
+const SAVING_BYTES_MIN = 16
+
+/** Any key above `lower` and at most `upper` divides the range at about the wanted place. */
+interface Bounds {
+  readonly lower: DataKey
+  readonly upper: DataKey
+}
 
 /** Returns undefined if the range has fewer than two keys. Never returns the first key, so neither half is empty. */
 export async function findMiddleKey(data: DataStore, range: KeyRange): Promise<DataKey | undefined> {
   const first = await endKey(data, range, false)
   const last = await endKey(data, range, true)
   if (first === undefined || last === undefined || first === last) return undefined
+  const sample = await sampleRange(data, range)
+  const boundsAt = async (share: number, tolerance: number): Promise<Bounds> => {
+    const { window, part } = await narrow(data, range, sample, share)
+    return await walk(data, window, first, part, window === range ? 0 : sample.bytes, tolerance)
+  }
+  const { lower, upper } = await boundsAt(0.5, TOLERANCE)
+  const near = shortestSeparator(lower, upper)
+  const middle = near > first && near <= last ? near : last
+  const lengthMax = middle.length - SAVING_BYTES_MIN
+  if (shortestSeparator(first, last).length > lengthMax) return middle
+  const low = (await boundsAt(0.5 - WIDE_TOLERANCE, 0)).lower
+  const high = (await boundsAt(0.5 + WIDE_TOLERANCE, 0)).lower
+  const below = shortestSeparator(low, middle)
+  const above = await separatorAbove(data, middle, high)
+  const far = above.length < below.length ? above : below
+  return far.length <= lengthMax ? far : middle
+}
+
+/** Of the shortest keys above `middle` and at most `high`, returns the nearest. Returns `middle` if there is none. */
+async function separatorAbove(data: DataStore, middle: DataKey, high: DataKey): Promise<DataKey> {
+  let common = 0
+  while (common < middle.length && middle[common] === high[common]) common++
+  if (high <= middle || common === middle.length) return middle
+  const start = middle.slice(0, common) + String.fromCharCode(middle.charCodeAt(common) + 1)
+  return shortestSeparator(middle, (await endKey(data, { start, end: high }, false)) ?? high)
+}
+
+/** Finds the window that contains the end of the range's first `share` of bytes, and the window's `part` before it. */
+async function narrow(
+  data: DataStore,
+  range: KeyRange,
+  sample: Awaited<ReturnType<typeof sampleRange>>,
+  share: number,
+): Promise<{ readonly window: KeyRange; readonly part: number }> {
   let window = range
-  // The share of the window's bytes that belongs to the lower half.
-  let part = 0.5
-  let rangeBytes = 0
+  let part = share
   for (let i = 0; i < NARROWINGS_MAX; i++) {
-    const { bytes, strata } = await sampleRange(data, window)
+    const { bytes, strata } = i === 0 ? sample : await sampleRange(data, window)
     if (bytes <= WINDOW_BYTES) break
-    rangeBytes ||= bytes
     let remaining = part * bytes
     for (const stratum of strata) {
       window = stratum
@@ -37,18 +78,18 @@ export async function findMiddleKey(data: DataStore, range: KeyRange): Promise<D
       if (remaining <= 0) break
     }
   }
-  const middle = await walk(data, window, first, part, rangeBytes)
-  return middle > first && middle <= last ? middle : last
+  return { window, part }
 }
 
-/** Returns a key above `first` that is preceded by about the fraction `part` of the window's bytes. */
+/** Returns the bounds of the keys above `first` that are preceded by about the fraction `part` of the window's bytes. */
 async function walk(
   data: DataStore,
   window: KeyRange,
   first: DataKey,
   part: number,
   rangeBytes: number,
-): Promise<DataKey> {
+  tolerance: number,
+): Promise<Bounds> {
   let sizes: { readonly key: DataKey; readonly before: number }[] = []
   let total = 0
   let { start } = window
@@ -76,11 +117,11 @@ async function walk(
     const index = sizes.findIndex(({ before }) => before >= bytes)
     return index < 0 ? sizes.length - 1 : index
   }
-  const [middleBytes, toleranceBytes] = [part * total, TOLERANCE * Math.max(total, rangeBytes)]
+  const [middleBytes, toleranceBytes] = [part * total, tolerance * Math.max(total, rangeBytes)]
   const lastNear = sizes.findLastIndex(({ before }) => before <= middleBytes + toleranceBytes)
   const upper = sizes[Math.max(indexAt(middleBytes), lastNear)]?.key ?? window.start
   const lower = sizes[indexAt(middleBytes - toleranceBytes) - 1]?.key ?? (first > window.start ? first : window.start)
-  return shortestSeparator(lower, upper)
+  return { lower, upper }
 }
 
 async function endKey(data: DataStore, range: KeyRange, reverse: boolean): Promise<DataKey | undefined> {
