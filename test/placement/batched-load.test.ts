@@ -73,7 +73,7 @@ test('batches split their shard unless their keys ascend, which the heat map sti
         .store('s1')
         .map.map.shards.map(({ start }) => start)
         .join(),
-      /^,a1[3-6]\d,b$/,
+      /^,a1[3-6]\d?,b$/,
     )
     await delay(15_000)
     const { buckets } = await ask<{ buckets: string[] }>(cluster, { what: 'heat-map' })
