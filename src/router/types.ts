@@ -285,6 +285,8 @@ export interface Watch {
   next(): Promise<readonly WatchEvent[] | undefined>
   /** Like `next`, but returns an empty array instead of waiting, and throws instead of rejecting. */
   poll(): readonly WatchEvent[] | undefined
+  /** Whether the last result was only a part of the events that were available. The rest follow in later turns. */
+  readonly hasRemainder: boolean
   /**
    * Calls `listener` asynchronously whenever `poll` has a result. Unlike `next`, this keeps no promise per idle watch.
    */

@@ -4,6 +4,7 @@ import type { Watch, WatchEvent, WatchRequest } from '../../src/router/index.ts'
 
 export class ScriptedWatch implements Watch {
   readonly request: WatchRequest
+  readonly hasRemainder = false
   isClosed = false
   #events: WatchEvent[] = []
   #error: FlotillaError | undefined

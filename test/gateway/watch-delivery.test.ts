@@ -131,7 +131,7 @@ test('streams take turns in slices that last as long as the work between them, f
   assert.deepEqual([written, pending.length], ['ab cabca bcabcabcab cabc ', 0])
 })
 
-test('a watch continues when its token no longer fits, and only resuming from such an event fails', () =>
+test('a watch continues when its token no longer fits, and resuming from such an event fails or rescans', () =>
   TestCluster.with(OPTIONS, (cluster) =>
     withClient(cluster, async (client) => {
       const watch = client.watch()
@@ -157,5 +157,13 @@ test('a watch continues when its token no longer fits, and only resuming from su
           reason: 'too-many-shards',
         })
       assert.equal((await client.watch({ from: first }).next()).value?.type, 'put')
+      for (const each of [client, cluster.client]) {
+        const again: string[] = []
+        for await (const event of each.watch({ from: token, initial: true })) {
+          again.push(event.type === 'put' ? Buffer.from(event.key).toString() : event.type)
+          if (event.type === 'synced') break
+        }
+        assert.deepEqual(again, ['restart', 'a', ...keys, 'synced'])
+      }
     }),
   ))

@@ -12,6 +12,8 @@ import type { SubscriberGroup } from './subscriber-group.ts'
 const RENEW_MS = LIMITS.trackedSpanMs / 4
 /** The interval at which new replicas are noticed, and failed announcements repeated. */
 const CHECK_MS = 2_000
+/** Each shard renews at its own phase of the interval. This multiple of its id spreads consecutive ids evenly. */
+const PHASE_MS = Math.round(0.618 * RENEW_MS) + 1
 
 export class SpanAnnouncer {
   readonly #context: RoutingContext
@@ -39,13 +41,14 @@ export class SpanAnnouncer {
     const added = this.#added
     if (added.length === 0 && nowMs < this.#checkMs) return
     this.#added = []
-    this.#checkMs = nowMs + CHECK_MS
+    const renewMs = Math.floor(nowMs) + RENEW_MS - ((Math.floor(nowMs) + this.#shard.id * PHASE_MS) % RENEW_MS)
+    this.#checkMs = Math.min(nowMs + CHECK_MS, renewMs)
     const { channel, view } = this.#context
     for (const store of view.storesOf(view.locate(this.#shard.start) ?? this.#shard)) {
       if (channel.isAbsent(store)) this.#dueMs.delete(store)
       else if (nowMs < (this.#dueMs.get(store) ?? 0)) this.#announce(store, added)
       else {
-        this.#dueMs.set(store, nowMs + RENEW_MS)
+        this.#dueMs.set(store, renewMs)
         this.#announce(store, this.#live.distinctSpans)
       }
     }

@@ -151,8 +151,10 @@ export class WatchHub {
       if (watcher.isOver) return
       watcher.positions = joined(now)
     }
+    const { from } = watcher.request
+    if (from === OVERSIZED_TOKEN) watcher.enqueueMarker('restart')
     this.#follow(watcher)
-    if (watcher.request.from !== undefined) await this.#validateToken(watcher, positions ?? [])
+    if (from !== undefined && from !== OVERSIZED_TOKEN) await this.#validateToken(watcher, positions ?? [])
   }
 
   /**
@@ -437,6 +439,7 @@ function hasAllReports({ watcher: { positionSentMs }, subscriptions }: WatchStat
 function startPositionsOf(request: WatchRequest): Positions | undefined {
   const { start, end, from, initial } = request
   if (from === OVERSIZED_TOKEN) {
+    if (initial) return [{ start, revision: UNREAD }]
     const message = 'the watch cannot be resumed, because it covers more shards than one event id can name'
     const hint =
       'Start it again with initial=true. To resume a watch, watch fewer keys at once, or use the client over NATS.'

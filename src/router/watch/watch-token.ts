@@ -12,8 +12,8 @@ import { fnv1a, LIMITS } from '../../base/index.ts'
 import type { KeySpan, Position, Positions } from '../../protocol/index.ts'
 
 /**
- * Stands for a token that is too long for its consumer. No release decodes it, so resuming from it fails. An earlier
- * token in its place would repeat changes, and shortened boundaries could skip some.
+ * Stands for a token that is too long for its consumer. No release decodes it, so resuming from it fails, or restarts
+ * a watch with `initial`. An earlier token in its place would repeat changes, and shortened boundaries could skip some.
  */
 export const OVERSIZED_TOKEN = 'too-many-shards'
 

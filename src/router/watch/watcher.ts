@@ -1,6 +1,9 @@
 /**
  * The consumer side of a watch: a bounded event queue and its positions. A full queue rejects changes, and the watch
  * later catches up from its own position. It is independent of shards and stores.
+ *
+ * A poll takes over the whole queue, but builds only a bounded number of events, because each token names all positions.
+ * The rest follow in later turns of the event loop, before anything that was queued since.
  */
 import { type Key, keySuccessor } from '../../../shard-map/index.ts'
 import { LIMITS } from '../../base/index.ts'
@@ -35,7 +38,7 @@ type Batch =
       readonly items: readonly Item[]
       readonly revision: number
     }
-  | { readonly kind: 'note'; readonly type: 'synced' | 'restart'; readonly positions: Positions }
+  | { readonly kind: 'note'; readonly type: 'synced' | 'restart' | 'progress'; readonly positions: Positions }
 
 /** The total bytes queued by all watchers of a router. */
 export interface QueueBudget {
@@ -46,6 +49,8 @@ export interface QueueBudget {
 
 const NO_EVENTS: readonly WatchEvent[] = []
 const NO_BATCHES: readonly Batch[] = []
+/** A poll ends once it has built this many characters of tokens, which takes a few milliseconds. */
+const POLL_TOKEN_CHARS = 64 * 1024
 
 export interface WatcherHooks {
   /** Called when the queue becomes empty. */
@@ -77,6 +82,12 @@ export class Watcher implements Watch {
   readonly #tokenCharsMax: number
   #queue: Batch[] = []
   #bytes = 0
+  /** The batches that are being delivered, and the indexes of the next batch and of its next event. */
+  #taken = NO_BATCHES
+  #batchIndex = 0
+  #eventIndex = 0
+  /** Set from a poll that left some of them until the next turn. */
+  #isYielding = false
   /** Set if a progress event must follow the queued events. */
   #isProgressDue = false
   #end: FlotillaError | 'finished' | 'closed' | undefined
@@ -190,6 +201,8 @@ export class Watcher implements Watch {
 
   poll(): readonly WatchEvent[] | undefined {
     if (this.#end === 'closed') return undefined
+    if (this.#isYielding) return NO_EVENTS
+    if (this.hasRemainder) return this.#nextEvents()
     this.#memory?.retain(this.#bytes)
     if (!this.#hasEvents) {
       if (this.#end === 'finished') return undefined
@@ -197,21 +210,21 @@ export class Watcher implements Watch {
       return NO_EVENTS
     }
     const batches = this.#empty()
-    const [only] = batches
-    const events =
-      batches.length === 1 && only !== undefined
-        ? this.#eventsOf(only)
-        : batches.flatMap((batch) => this.#eventsOf(batch))
-    if (this.#isProgressDue) {
-      this.#isProgressDue = false
-      events.push({ type: 'progress', token: this.#token(this.positions) })
-    }
+    this.#taken = this.#isProgressDue
+      ? [...batches, { kind: 'note', type: 'progress', positions: this.positions }]
+      : batches
+    this.#isProgressDue = false
+    const events = this.#nextEvents()
     if (batches.length > 0 && this.#end === undefined && this.isReady) this.#hooks.drained(this)
     return events
   }
 
+  get hasRemainder(): boolean {
+    return this.#taken.length > 0
+  }
+
   get #hasEvents(): boolean {
-    return this.#isProgressDue || !this.isEmpty
+    return this.#isProgressDue || !this.isEmpty || this.hasRemainder
   }
 
   listen(listener: () => void): void {
@@ -219,8 +232,12 @@ export class Watcher implements Watch {
     if (this.#hasEvents || this.isOver) this.#notify()
   }
 
-  /** Called by the hub, which batches the listeners of one turn. */
+  /** Called by the hub in the turn after `onAvailable`. */
   callListener(): void {
+    if (this.#isYielding) {
+      this.#isYielding = false
+      this.#wake?.()
+    }
     this.#listener?.()
   }
 
@@ -244,6 +261,7 @@ export class Watcher implements Watch {
     const wasOpen = this.#end === undefined
     this.#end = 'closed'
     this.#empty()
+    this.#taken = NO_BATCHES
     if (wasOpen) this.#hooks.closed(this)
     this.#notify()
   }
@@ -257,46 +275,70 @@ export class Watcher implements Watch {
     return batches
   }
 
-  #eventsOf(batch: Batch): WatchEvent[] {
-    let token = ''
-    // An oversized token is costly to build, so the rest of the batch does not try again.
-    const tokenAfter = (before: Positions, span: KeySpan, revision: number): string => {
-      if (token !== OVERSIZED_TOKEN) token = this.#token(raiseWithin(before, span, revision, this.range.end))
-      return token
+  #nextEvents(): WatchEvent[] {
+    const events: WatchEvent[] = []
+    let chars = 0
+    for (; this.#batchIndex < this.#taken.length; this.#batchIndex++) {
+      const batch = this.#taken[this.#batchIndex] as Batch
+      let token = ''
+      for (const length = lengthOf(batch); this.#eventIndex < length; this.#eventIndex++) {
+        if (chars >= POLL_TOKEN_CHARS) {
+          this.#isYielding = true
+          this.#hooks.onAvailable(this)
+          return events
+        }
+        // An oversized token is costly to build, so the following events of the batch do not try again.
+        if (token !== OVERSIZED_TOKEN) token = encodeToken(this.range, this.#positionsAfter(batch, this.#eventIndex))
+        chars += token.length
+        if (token.length > this.#tokenCharsMax) token = OVERSIZED_TOKEN
+        events.push(this.#eventOf(batch, this.#eventIndex, token))
+      }
+      this.#eventIndex = 0
     }
+    this.#taken = NO_BATCHES
+    this.#batchIndex = 0
+    return events
+  }
+
+  #positionsAfter(batch: Batch, index: number): Positions {
     switch (batch.kind) {
       case 'changes':
-        return batch.changes.map((change) => {
-          const { key, revision, value, isExpired, previous } = change
-          return {
-            type: value === undefined ? 'delete' : 'put',
-            key,
-            revision,
-            token: tokenAfter(batch.before, batch.span, revision),
-            ...(value === undefined ? {} : { value }),
-            ...(this.request.previous && previous !== undefined ? { previous } : {}),
-            ...(isExpired ? { expired: true } : {}),
-          }
-        })
-      case 'page':
-        return batch.items.map(({ key, value, revision }) => {
-          // Keys after this one stay unread, so a watch that resumes here scans the rest.
-          const listed = { start: batch.start, end: keySuccessor(key) }
-          return {
-            type: 'put',
-            key,
-            value,
-            revision,
-            token: tokenAfter(batch.before, listed, batch.revision),
-          }
-        })
+        return raiseWithin(batch.before, batch.span, (batch.changes[index] as Change).revision, this.range.end)
+      case 'page': {
+        // Keys after this one stay unread, so a watch that resumes here scans the rest.
+        const listed = { start: batch.start, end: keySuccessor((batch.items[index] as Item).key) }
+        return raiseWithin(batch.before, listed, batch.revision, this.range.end)
+      }
       case 'note':
-        return [{ type: batch.type, token: this.#token(batch.positions) }]
+        return batch.positions
     }
   }
 
-  #token(positions: Positions): string {
-    const token = encodeToken(this.range, positions)
-    return token.length > this.#tokenCharsMax ? OVERSIZED_TOKEN : token
+  #eventOf(batch: Batch, index: number, token: string): WatchEvent {
+    switch (batch.kind) {
+      case 'changes': {
+        const { key, revision, value, isExpired, previous } = batch.changes[index] as Change
+        return {
+          type: value === undefined ? 'delete' : 'put',
+          key,
+          revision,
+          token,
+          ...(value === undefined ? {} : { value }),
+          ...(this.request.previous && previous !== undefined ? { previous } : {}),
+          ...(isExpired ? { expired: true } : {}),
+        }
+      }
+      case 'page': {
+        const { key, value, revision } = batch.items[index] as Item
+        return { type: 'put', key, value, revision, token }
+      }
+      case 'note':
+        return { type: batch.type, token }
+    }
   }
+}
+
+function lengthOf(batch: Batch): number {
+  if (batch.kind === 'note') return 1
+  return batch.kind === 'changes' ? batch.changes.length : batch.items.length
 }

@@ -198,9 +198,14 @@ export class Feed {
     const watch = this.#options.router.watch({ ...this.#range, from, initial, previous: false })
     this.#watch = watch
     try {
+      let parts: (readonly WatchEvent[])[] = []
       for (let events = await watch.next(); events !== undefined; events = await watch.next()) {
         if (this.#isStopped || !this.#lock.isHeld) return
-        yield events
+        parts.push(events)
+        // The number of events that were available together tells whether the feed is behind.
+        if (watch.hasRemainder) continue
+        yield parts.flat()
+        parts = []
       }
     } finally {
       watch.close()

@@ -124,6 +124,8 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/router/watch.test.ts',
     'test/router/watch-rules.test.ts',
     'test/router/watch-other-keys.test.ts',
+    'test/router/watch-pacing.test.ts',
+    'test/protocol/interest-index.test.ts',
     'test/gateway/watch-delivery.test.ts',
   ],
   admission: ['test/store/admission.test.ts', 'test/store/write-pacer.test.ts'],
