@@ -1,4 +1,5 @@
 import type { ShardId, StoreId } from '../../shard-map/index.ts'
+import { LIMITS } from '../base/index.ts'
 import {
   clusterReplaced,
   decodeReply,
@@ -111,13 +112,16 @@ export class Channel {
     return choice[turn % choice.length]
   }
 
-  /** For `congestedTimeoutMs`, see `Transport.request`. */
+  /**
+   * On a congested link, the request outlasts `timeoutMs`, because another attempt would only queue a second reply behind
+   * the first. A caller that has no timer for its deadline passes the remaining time as `congestedTimeoutMs`.
+   */
   request(
     store: StoreId,
     request: Request,
     timeoutMs: number,
     done: (reply: Reply | RequestFailure) => void,
-    congestedTimeoutMs = timeoutMs,
+    congestedTimeoutMs: number = LIMITS.requestTimeoutMsMax,
   ): void {
     if (store === this.#local?.id) {
       this.#local.request(request, timeoutMs, done)

@@ -326,15 +326,17 @@ export class ClusterAdmin implements AdminRouter {
     })
   }
 
-  #query(store: StoreId, request: Request, timeoutMs = DESCRIBE_TIMEOUT_MS): Promise<Reply> {
+  #query(store: StoreId, request: Request, timeoutMs?: number): Promise<Reply> {
     const { channel } = this.#context
     const waitMs = channel.isAbsent(store) ? ABSENT_WAIT_MS : LIMITS.requestTimeoutMsMax
+    const attemptMs = Math.min(timeoutMs ?? DESCRIBE_TIMEOUT_MS, waitMs)
     return new Promise((resolve, reject) => {
-      channel.request(store, request, Math.min(timeoutMs, waitMs), (reply) => {
+      const done = (reply: Reply | string): void => {
         if (typeof reply === 'string') reject(silent(store))
         else if (reply.kind === 'error') reject(new FlotillaError(reply.error))
         else resolve(reply)
-      })
+      }
+      channel.request(store, request, attemptMs, done, Math.min(timeoutMs ?? LIMITS.requestTimeoutMsDefault, waitMs))
     })
   }
 }

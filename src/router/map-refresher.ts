@@ -109,10 +109,6 @@ export class MapRefresher {
   }
 
   #wait(waitMs: number, done: () => void): void {
-    if (waitMs >= ATTEMPT_TIMEOUT_MS) {
-      this.#waiting.add(done)
-      return
-    }
     const timer = this.#clock.after(waitMs, () => {
       if (this.#waiting.delete(run)) done()
     })

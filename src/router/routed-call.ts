@@ -156,7 +156,6 @@ export class RoutedCall {
     this.account.store = store
     const timeoutMs = isIdempotent ? Math.min(remainingMs, this.#attemptMs) : remainingMs
     const done = (reply: Reply | RequestFailure): void => this.#admit(reply, shard, store)
-    // On a congested link, another attempt would only queue a second reply behind the first.
     if (trace === undefined) channel.request(store, request, timeoutMs, done, remainingMs)
     else requestTraced(this.#context, { store, request, timeoutMs, remainingMs, trace, attempt: this.#attempts }, done)
   }

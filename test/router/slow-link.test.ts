@@ -136,3 +136,33 @@ test('a store is given up as quickly if a congested link stops delivering', () =
     assert(tookMs <= 1_500, `after ${tookMs} ms`)
     await gets
   }))
+
+const ALL = { start: '', end: undefined }
+
+test('parallel reads of a snapshot cross the link once', () =>
+  withLink(async ({ router, wire }) => {
+    const snapshot = await router.snapshot(ALL)
+    const found = await Promise.all(KEYS.map((key) => snapshot.getMany([key], READ)))
+    assert(found.every(([each]) => each?.value.length === VALUE_BYTES))
+    assert(wire.bytesRead < (KEYS.length + 1) * VALUE_BYTES, `${wire.bytesRead} bytes crossed the link`)
+  }))
+
+test('beside readers that fill the link, a snapshot succeeds or fails at its deadline, and a first write succeeds', () =>
+  withLink(async ({ router }) => {
+    let isReading = true
+    const readers = KEYS.slice(0, 4).map(async (key) => {
+      while (isReading) await router.get(key, READ)
+    })
+    await delay(6_000)
+    try {
+      const startMs = systemClock.nowMs()
+      await assert.rejects(router.snapshot(ALL, { timeoutMs: 2_000 }), { code: 'TIMEOUT' })
+      assert(systemClock.nowMs() - startMs < 2_100)
+      // The leader of this key has been silent, so it is probed first.
+      await router.put('\xf9', new Uint8Array(1), { kind: 'absent' }, { timeoutMs: 60_000 })
+      await (await router.snapshot(ALL, { timeoutMs: 60_000 })).close()
+    } finally {
+      isReading = false
+      await Promise.all(readers)
+    }
+  }))

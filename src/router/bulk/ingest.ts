@@ -108,7 +108,7 @@ async function admit(context: RoutingContext, key: Key, bytes: number, deadlineM
     const leader = shard && view.leaderOf(shard.id)
     if (shard === undefined || leader === undefined) return
     const timeoutMs = Math.min(ADMISSION_MS, deadlineMs - clock.nowMs())
-    const reply = await send(context, leader, { kind: 'admit-ingest', bytes, shard: shard.id }, timeoutMs)
+    const reply = await send(context, leader, { kind: 'admit-ingest', bytes, shard: shard.id }, timeoutMs, timeoutMs)
     if (typeof reply === 'string' || reply.kind !== 'error' || reply.error.code !== 'OVERLOADED') return
     if (clock.nowMs() + ADMISSION_MS >= deadlineMs) throw new FlotillaError(reply.error)
     if (!(await context.backoffs.pause(RETRY_MS))) throw new FlotillaError(reply.error)

@@ -102,6 +102,7 @@ export function query(
   timeoutMs: number,
 ): Promise<Reply | undefined> {
   return new Promise((resolve) => {
-    channel.request(store, request, timeoutMs, (reply) => resolve(typeof reply === 'string' ? undefined : reply))
+    const done = (reply: Reply | string): void => resolve(typeof reply === 'string' ? undefined : reply)
+    channel.request(store, request, timeoutMs, done, timeoutMs)
   })
 }

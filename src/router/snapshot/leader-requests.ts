@@ -3,6 +3,7 @@ import type { Shard, StoreId } from '../../../shard-map/index.ts'
 import {
   type ErrorValue,
   errorValue,
+  FlotillaError,
   isFromOlderStore,
   type KeySpan,
   type PinnedReply,
@@ -10,7 +11,9 @@ import {
   type Request,
 } from '../../protocol/index.ts'
 import type { RequestFailure } from '../../transport/index.ts'
+import { deadlineOf } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
+import type { CallOptions } from '../types.ts'
 
 /** One store's view within a snapshot. */
 export interface SnapshotPart {
@@ -38,16 +41,42 @@ export interface Refusal {
 
 export type AttemptResult = readonly SnapshotPart[] | Refusal
 
-/** Sends one request to each store, in parallel. */
+/** Sends one request to each store, in parallel. The call needs `withinDeadline`. */
 export function sendAll(
   context: RoutingContext,
   targets: readonly LeaderShards[],
   request: (shards: readonly ReturnType<typeof nameOf>[], position: number) => Request,
   timeoutMs: number,
 ): Promise<(Reply | RequestFailure)[]> {
+  // A step that starts after the deadline must fail, so that no barrier follows it.
+  const congestedTimeoutMs = timeoutMs > 0 ? undefined : 0
   return Promise.all(
-    targets.map(({ store, shards }, i) => send(context, store, request(shards.map(nameOf), i), timeoutMs)),
+    targets.map(({ store, shards }, i) =>
+      send(context, store, request(shards.map(nameOf), i), timeoutMs, congestedTimeoutMs),
+    ),
   )
+}
+
+/** Ends a call at its deadline if it waits for a congested link. Otherwise its steps end it, and name the cause. */
+export function withinDeadline(
+  context: RoutingContext,
+  options: CallOptions,
+  running: Promise<readonly SnapshotPart[]>,
+): Promise<readonly SnapshotPart[]> {
+  const { clock, channel } = context
+  return new Promise((resolve, reject) => {
+    const timer = clock.after(deadlineOf(context, options) - clock.nowMs(), () => {
+      if (!channel.isCongested) return
+      reject(
+        new FlotillaError(errorValue('TIMEOUT', 'the replies of the stores wait behind other data on a slow link')),
+      )
+      running.then(
+        (parts) => closeParts(context, parts),
+        () => {},
+      )
+    })
+    running.finally(() => timer.cancel()).then(resolve, reject)
+  })
 }
 
 /** Whether the store runs a release that lacks the request. */
@@ -83,14 +112,16 @@ export function byLeader({ view, channel }: RoutingContext, range: KeySpan, roun
   return [...parts].map(([store, shards]) => ({ store, shards }))
 }
 
+/** For `congestedTimeoutMs`, see `Channel.request`. */
 export function send(
   { channel }: RoutingContext,
   store: StoreId,
   request: Request,
   timeoutMs: number,
+  congestedTimeoutMs?: number,
 ): Promise<Reply | RequestFailure> {
   return new Promise((resolve) => {
-    channel.request(store, request, Math.max(1, timeoutMs), resolve)
+    channel.request(store, request, Math.max(1, timeoutMs), resolve, congestedTimeoutMs)
   })
 }
 

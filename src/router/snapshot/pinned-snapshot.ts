@@ -232,9 +232,10 @@ export class PinnedSnapshot implements Snapshot {
       for (;;) {
         this.#assertReadable(signal)
         this.#touchOthers(part.store)
-        const timeoutMs = Math.min(attemptMs, deadlineMs - clock.nowMs())
-        const reply = await send(this.#context, part.store, request, timeoutMs).then<Reply | string | boolean>(
-          (received) => (kind === 'done' && isUnsupported(received) ? { kind: 'done' } : backpressure.admit(received)),
+        const remainingMs = deadlineMs - clock.nowMs()
+        const sent = send(this.#context, part.store, request, Math.min(attemptMs, remainingMs), remainingMs)
+        const reply = await sent.then<Reply | string | boolean>((received) =>
+          kind === 'done' && isUnsupported(received) ? { kind: 'done' } : backpressure.admit(received),
         )
         if (typeof reply === 'object' && reply.kind === kind) {
           this.#confirmedMs.set(part.store, clock.nowMs())
@@ -291,8 +292,8 @@ export class PinnedSnapshot implements Snapshot {
   }
 }
 
-export function touch(context: RoutingContext, store: StoreId, view: number, timeoutMs: number) {
-  return send(context, store, { kind: 'view', view, step: 'touch' }, timeoutMs)
+export function touch(context: RoutingContext, store: StoreId, view: number, timeoutMs: number, remainingMs?: number) {
+  return send(context, store, { kind: 'view', view, step: 'touch' }, timeoutMs, remainingMs)
 }
 
 export function isPinned(reply: Reply | string): reply is PinnedReply {

@@ -3,7 +3,7 @@ import { deadlineOf } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import type { CallOptions, Snapshot, SnapshotCallOptions } from '../types.ts'
 import type { BarrierRounds } from './barrier-rounds.ts'
-import { closeParts, type SnapshotPart } from './leader-requests.ts'
+import { closeParts, type SnapshotPart, withinDeadline } from './leader-requests.ts'
 import { isPinned, PinnedSnapshot, touch } from './pinned-snapshot.ts'
 import { decodeSnapshotId, type ViewName } from './snapshot-id.ts'
 import { takeSnapshot } from './take-snapshot.ts'
@@ -27,7 +27,11 @@ export class Snapshots {
   async take(range: KeySpan, options: SnapshotCallOptions): Promise<Snapshot> {
     if (range.end !== undefined && range.start >= range.end)
       throw new FlotillaError(errorValue('INVALID_ARGUMENT', 'the range must not be empty'))
-    const parts = await takeSnapshot(this.#context, this.#rounds, range, options)
+    const parts = await withinDeadline(
+      this.#context,
+      options,
+      takeSnapshot(this.#context, this.#rounds, range, options),
+    )
     return this.#touch(new PinnedSnapshot(this.#context, parts))
   }
 
@@ -51,7 +55,8 @@ export class Snapshots {
   async #partOf({ store, view }: ViewName, deadlineMs: number): Promise<SnapshotPart> {
     const { clock } = this.#context
     for (;;) {
-      const reply = await touch(this.#context, store, view, Math.min(ATTEMPT_MS, deadlineMs - clock.nowMs()))
+      const remainingMs = deadlineMs - clock.nowMs()
+      const reply = await touch(this.#context, store, view, Math.min(ATTEMPT_MS, remainingMs), remainingMs)
       if (isPinned(reply)) return { store, pinned: reply }
       if (typeof reply !== 'string' && reply.kind === 'error') throw new FlotillaError(reply.error)
       if (clock.nowMs() >= deadlineMs || reply === 'closed')

@@ -19,7 +19,7 @@ import {
 } from '../../protocol/index.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import type { BarrierRounds } from '../snapshot/barrier-rounds.ts'
-import { closeParts } from '../snapshot/leader-requests.ts'
+import { closeParts, withinDeadline } from '../snapshot/leader-requests.ts'
 import { fetchRevisions, takeSnapshot } from '../snapshot/take-snapshot.ts'
 import type { CallOptions, ChangesPage, PositionConsistency, StreamPosition } from '../types.ts'
 import { partsOf, positionsReach } from './compare-tokens.ts'
@@ -40,12 +40,11 @@ export async function fetchPosition(
   options: CallOptions,
 ): Promise<StreamPosition> {
   // This also starts the history, and finds the leaders before a snapshot delays any write.
-  let parts = await fetchRevisions(context, range, consistency === 'linearizable', options)
+  const revisions = fetchRevisions(context, range, consistency === 'linearizable', options)
+  let parts = await withinDeadline(context, options, revisions)
   if (consistency === 'snapshot') {
-    parts = await takeSnapshot(context, rounds, range, {
-      ...options,
-      isBackup: range.start === '' && range.end === undefined,
-    })
+    const isBackup = range.start === '' && range.end === undefined
+    parts = await withinDeadline(context, options, takeSnapshot(context, rounds, range, { ...options, isBackup }))
     closeParts(context, parts)
   }
   const cuts = parts.map(({ pinned }) => present(pinned.cut, 'the revisions of a store with cluster format 9'))
