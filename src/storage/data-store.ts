@@ -244,6 +244,8 @@ export interface DataStore {
   getMany(keys: readonly DataKey[], bounds?: ReadBounds): Promise<(Uint8Array | undefined)[]>
   /** Returns one page, consistent at the time of the call, in ascending order (descending with `reverse`). */
   scan(options: ScanOptions): Promise<ScanPage>
+  /** Returns the page of `scan` if it is in memory, which takes no copy of a value. It must not have `visit`. */
+  peekPage(options: ScanOptions): ScanPage | undefined
   /**
    * Pins a range of user keys with their metadata rows. If `spans` of it are given, only those may be read. The view
    * retains its unflushed writes in memory, so flush first. Its reads fail if the disk cannot retain overwritten values.

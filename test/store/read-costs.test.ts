@@ -71,3 +71,35 @@ test('each key that a write reads counts once', () =>
     await cluster.router.batch([...gets, put], { atomic: true })
     assert.deepEqual([data.cache.hits - before.hits, data.cache.misses - before.misses], [2, 1])
   }))
+
+const SCAN = { start: 'k', end: 'l', ...READ, reverse: false, keysOnly: false, itemsMax: 20 }
+
+test('small pages reserve less, and a page that is suddenly large is still whole', (t) =>
+  withRecords(KEYS.slice(0, 30), 1, async (cluster) => {
+    const { router, client } = cluster
+    const reserved = reservations(t, cluster)
+    const scan = async (itemsMax = 20): Promise<number[]> => {
+      assert.equal((await router.scan({ ...SCAN, itemsMax }, {})).items.length, itemsMax)
+      return reserved.splice(0).map((bytes) => bytes / MiB)
+    }
+    assert.deepEqual([await scan(1), await scan()], [[3], [6]])
+    for (let i = 0; i < 14; i++) await scan()
+    assert.deepEqual(await scan(), [2.25])
+    await client.put('k105', Buffer.alloc(MiB))
+    assert.deepEqual([await scan(), await scan()], [[2.25, 6], [6]])
+  }))
+
+test('a page that a known range holds needs no reservation', () =>
+  withRecords(KEYS, 1, async (cluster) => {
+    const { router, client } = cluster
+    await Promise.all(KEYS.slice(0, 450).map((key) => client.del(key)))
+    await router.scan(SCAN, {})
+    const { reads } = cluster.store('s1').options.memory
+    reads.usedBytes += reads.limitBytes
+    const { items } = await router.scan(SCAN, {})
+    reads.usedBytes -= reads.limitBytes
+    assert.deepEqual(
+      items.map(({ key }) => key),
+      KEYS.slice(450, 470),
+    )
+  }))

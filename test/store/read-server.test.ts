@@ -61,6 +61,7 @@ async function answerTo(kind: 'get' | 'scan' | 'list', rangeEpoch: number, about
   const data = {
     peekMany: () => (memory.reads.usedBytes > 0 ? undefined : [record]),
     probe: () => (memory.reads.usedBytes > 0 ? undefined : 0),
+    peekPage: () => undefined,
     scan: async () => {
       // Simulate writes during the scan.
       Object.assign(replica.machine, { revision: 9 })

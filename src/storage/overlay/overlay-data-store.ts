@@ -181,6 +181,10 @@ export class OverlayDataStore implements DataStore {
     return this.#reads.scan(options)
   }
 
+  peekPage(options: ScanOptions): ScanPage | undefined {
+    return this.#reads.peekPage(options)
+  }
+
   get cache(): CacheStats {
     return this.#reads.stats
   }

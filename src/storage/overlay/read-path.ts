@@ -146,6 +146,16 @@ export class ReadPath {
     return this.#merge(this.#capture(options), options, new PageBuilder(options))
   }
 
+  peekPage(options: ScanOptions): ScanPage | undefined {
+    const { start, end = USER_KEYS_END, reverse, itemsMax } = options
+    const scan = { start, end, reverse, itemsMax }
+    const known = start < end && end <= USER_KEYS_END ? this.#known.find(scan, false) : undefined
+    if (known === undefined) return undefined
+    const page = new PageBuilder(options)
+    for (const [key, value] of known.records(scan, reverse)) page.add(key, value)
+    return page.full || (reverse ? known.start <= start : end <= known.end) ? page.finish() : undefined
+  }
+
   #scanRecords(options: ScanOptions & DirectedScan, isExtension: boolean): Promise<ScanPage> {
     const { start, end, reverse, itemsMax } = options
     const page = new PageBuilder(options)

@@ -23,7 +23,7 @@ export function serveUsage(
   request: UsageRequest,
   retry: () => void,
 ): void {
-  const cost = scanCost(PAGE.bytesMax)
+  const cost = scanCost(PAGE)
   if (!loop.reads.admits(call, cost)) {
     loop.reads.wait(call, cost, retry)
     return

@@ -23,8 +23,8 @@ const AVERAGED_BYTES = 32 * LIMITS.valueBytesMax
 const POLL_MS = 5
 
 /** A page, the engine's read-ahead, and the record that ends the page. */
-export function scanCost(pageBytesMax: number): number {
-  return pageBytesMax + 2 * LIMITS.valueBytesMax
+export function scanCost({ itemsMax, bytesMax }: { readonly itemsMax: number; readonly bytesMax: number }): number {
+  return Math.min(bytesMax, itemsMax * LIMITS.valueBytesMax) + 2 * LIMITS.valueBytesMax
 }
 
 export class ReadScheduler {

@@ -33,6 +33,11 @@ import type { TracedWrites } from './traced-writes.ts'
 const GET_BYTES_MAX = LIMITS.answerValuesBytesMax + 64 * LIMITS.batchOpsMax
 /** A get may copy this much out of the record cache without reserving it. */
 const FREE_COPY_BYTES = 256 * 1024
+/**
+ * After `streak` pages in a row within `bytesMax`, scans reserve and read no more than that. One whose page turns out to
+ * be larger is repeated with its full reservation.
+ */
+const SMALL_PAGES = { bytesMax: 256 * 1024, streak: 16 }
 
 /**
  * Serves reads from applied data once the loop has confirmed them: immediately from memory, or through the turn's
@@ -52,6 +57,9 @@ export class ReadServer {
   readonly #polls: ChangePolls
   readonly #contention: ContentionManager
   readonly #scheduler: ReadScheduler
+  /** The current streak; see `SMALL_PAGES`. */
+  #smallPages = 0
+  readonly #repeatedScans = new WeakSet<Call>()
 
   /** `damaged` is called if a replica's data is corrupt. Any other read error stops the process. */
   constructor(
@@ -324,27 +332,44 @@ export class ReadServer {
     unseen: number | undefined,
     respond: (page: ScanPage, conflict: LockConflict | undefined) => void,
   ): void {
-    const cost = scanCost(request.bytesMax)
-    if (!this.#scheduler.admits(call, cost)) {
-      this.#defer(replica, call, cost)
-      return
-    }
-    this.#scheduler.start(cost)
     const { shard } = replica
     const start = request.start > shard.start ? request.start : shard.start
     const end =
       shard.end === undefined || (request.end !== undefined && request.end < shard.end) ? request.end : shard.end
     const { reverse, itemsMax, bytesMax } = request
-    const { dataGeneration } = replica
+    const whole = { start, end, reverse, keysOnly: false, itemsMax, bytesMax }
+    const known = this.#data.peekPage(whole)
+    const isReduced =
+      this.#smallPages >= SMALL_PAGES.streak && bytesMax > SMALL_PAGES.bytesMax && !this.#repeatedScans.has(call)
+    const options = isReduced ? { ...whole, bytesMax: SMALL_PAGES.bytesMax } : whole
+    const cost = scanCost(options)
+    if (known === undefined && !this.#scheduler.admits(call, cost)) {
+      this.#defer(replica, call, cost)
+      return
+    }
     const locked = replica.machine.locks?.within({ start, end }, 'read') ?? []
-    this.#data.scan({ start, end, reverse, keysOnly: false, itemsMax, bytesMax }).then(
+    const deliver = (page: ScanPage, bytes: number): void => {
+      countFollowerRead(replica, call, replica.load.scanned(start, page.items, bytes, unseen))
+      const conflict = locked.find(({ key }) => isOnPage(key, page, reverse))
+      respond(page, conflict)
+    }
+    if (known !== undefined) {
+      deliver(known, bytesOfItems(known.items))
+      return
+    }
+    const { dataGeneration } = replica
+    this.#scheduler.start(cost)
+    this.#data.scan(options).then(
       (page) => {
         const bytes = bytesOfItems(page.items)
+        const isCut = isReduced && page.more && page.items.length < itemsMax
         this.#scheduler.finish(cost, bytes)
-        countFollowerRead(replica, call, replica.load.scanned(start, page.items, bytes, unseen))
-        const conflict = locked.find(({ key }) => isOnPage(key, page, reverse))
-        if (replica.dataGeneration === dataGeneration) respond(page, conflict)
-        else respondWithError(call, replicaReplaced(replica.group))
+        this.#smallPages = isCut || bytes > SMALL_PAGES.bytesMax ? 0 : this.#smallPages + 1
+        if (replica.dataGeneration !== dataGeneration) respondWithError(call, replicaReplaced(replica.group))
+        else if (isCut) {
+          this.#repeatedScans.add(call)
+          this.#defer(replica, call, scanCost(whole))
+        } else deliver(page, bytes)
       },
       (error: unknown) => this.#failRead(replica, dataGeneration, call, cost, error),
     )

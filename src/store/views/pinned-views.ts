@@ -339,7 +339,7 @@ export class PinnedViews {
 
   #read(call: Call, view: View, request: ViewRequest & { readonly kind: 'read-view' | 'scan-view' }): void {
     const { reads } = this.#options.store.loop
-    const cost = request.kind === 'read-view' ? reads.getCost(request.keys.length) : scanCost(request.bytesMax)
+    const cost = request.kind === 'read-view' ? reads.getCost(request.keys.length) : scanCost(request)
     if (!reads.admits(call, cost)) {
       reads.wait(call, cost, () => this.handle(call, request))
       return

@@ -287,9 +287,10 @@ test(`overlapping scans agree with a model while writes race with them (TEST_SEE
     if (random.chance(50)) running.push(store.flush())
     const range = { start: random.chance(400) ? '' : drawKey(), end: random.chance(400) ? undefined : drawKey() }
     const limits = { itemsMax: random.between(1, 6), bytesMax: random.between(1, 200) }
-    running.push(
-      checkPage(store, model, { ...range, ...limits, reverse: random.chance(500), keysOnly: random.chance(200) }),
-    )
+    const options = { ...range, ...limits, reverse: random.chance(500), keysOnly: random.chance(200) }
+    const known = store.peekPage(options)
+    running.push(checkPage(store, model, options))
+    if (known !== undefined) running.push(store.scan(options).then((page) => assert.deepEqual(known, page)))
     if (random.chance(300)) await Promise.all(running.splice(0))
     if (random.chance(3)) {
       const end = drawKey()

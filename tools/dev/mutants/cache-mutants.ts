@@ -205,6 +205,13 @@ const ROWS: readonly Omit<Mutant, 'area'>[] = [
     breaks: EXACT,
   },
   {
+    id: 'end a peeked page with its known range',
+    file: READ_PATH,
+    before: '(reverse ? known.start <= start : end <= known.end)',
+    after: 'true',
+    breaks: EXACT,
+  },
+  {
     id: 'let known ranges overlap',
     file: RANGES,
     before: 'other.part({ start: other.start, end: start })',

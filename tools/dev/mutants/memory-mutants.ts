@@ -35,6 +35,14 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
     breaks: 'a get reserves what it copies out of the cache',
   },
   {
+    id: 'return a page that its reduced reservation has cut',
+    area: 'memory',
+    file: 'src/store/turn/read-server.ts',
+    before: 'else if (isCut) {',
+    after: 'else if (false) {',
+    breaks: 'the size of a page does not depend on earlier scans',
+  },
+  {
     id: 'serve a backlog of reads newest first',
     area: 'memory',
     file: 'src/store/turn/read-queue.ts',
