@@ -83,6 +83,7 @@ for (const engine of engines) {
       store.setState(7, noise(3, 1))
       await store.flush()
       assert.equal(await findMiddleKey(store, RANGE), 'c/b')
+      assert.match((await findMiddleKey(store, RANGE, () => false)) ?? '', /^c\/ann\//, 'unless time is short')
     })
   })
 }

@@ -26,8 +26,15 @@ interface Bounds {
   readonly upper: DataKey
 }
 
-/** Returns undefined if the range has fewer than two keys. Never returns the first key, so neither half is empty. */
-export async function findMiddleKey(data: DataStore, range: KeyRange): Promise<DataKey | undefined> {
+/**
+ * Returns undefined if the range has fewer than two keys. Never returns the first key, so neither half is empty.
+ * `hasTime` is asked before the search for a shorter key, which can read twice as much again.
+ */
+export async function findMiddleKey(
+  data: DataStore,
+  range: KeyRange,
+  hasTime: () => boolean = () => true,
+): Promise<DataKey | undefined> {
   const first = await endKey(data, range, false)
   const last = await endKey(data, range, true)
   if (first === undefined || last === undefined || first === last) return undefined
@@ -40,7 +47,7 @@ export async function findMiddleKey(data: DataStore, range: KeyRange): Promise<D
   const near = shortestSeparator(lower, upper)
   const middle = near > first && near <= last ? near : last
   const lengthMax = middle.length - SAVING_BYTES_MIN
-  if (shortestSeparator(first, last).length > lengthMax) return middle
+  if (shortestSeparator(first, last).length > lengthMax || !hasTime()) return middle
   const low = (await boundsAt(0.5 - WIDE_TOLERANCE, 0)).lower
   const high = (await boundsAt(0.5 + WIDE_TOLERANCE, 0)).lower
   const below = shortestSeparator(low, middle)

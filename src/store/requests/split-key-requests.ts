@@ -12,6 +12,8 @@ import type { RequestContext } from './request-context.ts'
 
 /** Limits concurrent split-key searches, each of which reads several megabytes. */
 const SPLIT_KEY_SEARCHES_MAX = 2
+/** A search that has taken this long accepts a long key, because the placement driver waits only 5 s for the reply. */
+const SLOW_SEARCH_MS = 1_000
 
 export class SplitKeyRequests {
   readonly #store: RequestContext
@@ -35,7 +37,9 @@ export class SplitKeyRequests {
       return
     }
     this.#searches++
-    findMiddleKey(this.#store.options.data, dataRange(replica.shard)).then(
+    const { data, clock } = this.#store.options
+    const slowAtMs = clock.nowMs() + SLOW_SEARCH_MS
+    findMiddleKey(data, dataRange(replica.shard), () => clock.nowMs() < slowAtMs).then(
       (key) => {
         this.#searches--
         call.respond({ kind: 'middle', key })
