@@ -150,7 +150,7 @@ test('parallel reads of a snapshot cross the link once', () =>
 test('beside readers that fill the link, a snapshot succeeds or fails at its deadline, and a first write succeeds', () =>
   withLink(async ({ router }) => {
     let isReading = true
-    const readers = KEYS.slice(0, 4).map(async (key) => {
+    const readers = [...KEYS.slice(0, 4), ...KEYS.slice(0, 4)].map(async (key) => {
       while (isReading) await router.get(key, READ)
     })
     await delay(6_000)

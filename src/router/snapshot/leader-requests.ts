@@ -48,12 +48,10 @@ export function sendAll(
   request: (shards: readonly ReturnType<typeof nameOf>[], position: number) => Request,
   timeoutMs: number,
 ): Promise<(Reply | RequestFailure)[]> {
-  // A step that starts after the deadline must fail, so that no barrier follows it.
-  const congestedTimeoutMs = timeoutMs > 0 ? undefined : 0
+  // The call has ended at its deadline, so no barrier or view may follow.
+  if (timeoutMs <= 0 && context.channel.isCongested) return Promise.resolve(targets.map(() => 'not-sent'))
   return Promise.all(
-    targets.map(({ store, shards }, i) =>
-      send(context, store, request(shards.map(nameOf), i), timeoutMs, congestedTimeoutMs),
-    ),
+    targets.map(({ store, shards }, i) => send(context, store, request(shards.map(nameOf), i), timeoutMs)),
   )
 }
 

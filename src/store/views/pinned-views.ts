@@ -48,8 +48,8 @@ import { exceededLimit, furtherUsage, UNCHARGED_VIEWS, type ViewUsage } from './
 const MEMORY_BYTES_ENOUGH = 1024 * 1024
 /** The same for a view that is charged for its overlay. */
 const CHARGED_BYTES_ENOUGH = 128 * 1024
-/** The router sends the release as soon as all stores have pinned their views. */
-const UNRELEASED_MS_MAX = 5_000
+/** The router sends the release as soon as all stores have pinned their views. A slow link delays their replies. */
+const UNRELEASED_MS_MAX = 20_000
 /** A snapshot that is still not admitted is rejected at this share of its timeout, so that its router learns why. */
 const ADMISSION_SHARE = 0.9
 /** The number of release reasons kept for late readers. */
