@@ -131,6 +131,8 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   admission: ['test/store/admission.test.ts', 'test/store/write-pacer.test.ts'],
   memory: [
     'test/base/memory-pool.test.ts',
+    'test/store/read-scheduler.test.ts',
+    'test/store/read-costs.test.ts',
     'test/store/read-server.test.ts',
     'test/store/memory-budget.test.ts',
     'test/store/apply-memory.test.ts',
