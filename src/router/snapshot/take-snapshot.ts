@@ -3,6 +3,7 @@
  * the whole range, a single request usually suffices and no write waits. Otherwise the call joins a round with a write
  * barrier; see `barrier-rounds.ts`.
  */
+import { onAbort } from '../../base/index.ts'
 import { type ErrorValue, errorValue, FlotillaError, type KeySpan } from '../../protocol/index.ts'
 import { deadlineOf } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
@@ -25,7 +26,23 @@ const TRIES_MAX = 5
 const PAUSE_MS_MIN = 10
 const PAUSE_MS_MAX = 200
 
+/** An abort rejects the call at once. Its round goes on for the other calls, so its views are closed when they arrive. */
 export function takeSnapshot(
+  context: RoutingContext,
+  rounds: BarrierRounds,
+  range: KeySpan,
+  options: SnapshotCallOptions,
+): Promise<readonly SnapshotPart[]> {
+  const { signal } = options
+  return new Promise((resolve, reject) => {
+    const unsubscribe = onAbort(signal, () => reject(aborted()))
+    pinViews(context, rounds, range, options)
+      .then((parts) => (signal?.aborted === true ? closeParts(context, parts) : resolve(parts)), reject)
+      .then(unsubscribe)
+  })
+}
+
+function pinViews(
   context: RoutingContext,
   rounds: BarrierRounds,
   range: KeySpan,
@@ -76,15 +93,16 @@ async function withRetries(
   const { clock, refresher } = context
   const deadlineMs = deadlineOf(context, options)
   await refresher.whenKnown(options.timeoutMs)
+  const isAborted = (): boolean => options.signal?.aborted === true
   let failedBarriers = 0
   let cause: ErrorValue | undefined
   for (let retries = 0; ; retries++) {
+    if (isAborted()) throw aborted()
     const isCutShort = deadlineMs - clock.nowMs() < RESPONSE_MS
     const result = await run({ deadlineMs, retries, failedBarriers })
     if (!('error' in result)) return result
     const { error, isFinal, usedBarrier } = result
-    if (options.signal?.aborted === true)
-      throw new FlotillaError(errorValue('ABORTED', 'the request was aborted', { retryable: true }))
+    if (isAborted()) throw aborted()
     if (isFinal) throw new FlotillaError(error)
     if (usedBarrier) failedBarriers++
     // A store that had no time to respond or to admit the call says less than an earlier rejection.
@@ -94,6 +112,10 @@ async function withRetries(
     if (failedBarriers >= TRIES_MAX || clock.nowMs() + pauseMs >= deadlineMs) throw notTaken(failure, cause)
     if (!(await context.backoffs.pause(pauseMs))) throw new FlotillaError(context.channel.closedError)
   }
+}
+
+function aborted(): FlotillaError {
+  return new FlotillaError(errorValue('ABORTED', 'the request was aborted', { retryable: true }))
 }
 
 /** Outages keep their usual codes, on which scripts rely. */
