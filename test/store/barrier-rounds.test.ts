@@ -23,17 +23,21 @@ interface Leader {
   readonly shards: readonly { readonly shard: number; readonly rangeEpoch: number }[]
 }
 
-/** Runs the test on three shards, each led by another store. */
-function withLeaders(run: (cluster: TestCluster, leaders: readonly Leader[]) => Promise<void>): Promise<void> {
+/** Runs the test on shards whose neighbours are led by other stores. */
+function withLeaders(
+  run: (cluster: TestCluster, leaders: readonly Leader[]) => Promise<void>,
+  splitKeys: readonly string[] = ['g', 'p'],
+): Promise<void> {
   return TestCluster.with({ placement: { schedulers: [] } }, async (cluster) => {
-    const shards = await cluster.split(cluster.store('s1').map.map.shards[0]?.id ?? assert.fail(), 'g', 'p')
-    await cluster.settle(3)
-    for (const [i, { id }] of shards.entries()) await cluster.router.admin.transferLeader(id, `s${i + 1}`)
+    const shards = await cluster.split(cluster.store('s1').map.map.shards[0]?.id ?? assert.fail(), ...splitKeys)
+    await cluster.settle(shards.length)
+    const storeOf = (i: number): string => `s${(i % STORES.length) + 1}`
+    for (const [i, { id }] of shards.entries()) await cluster.router.admin.transferLeader(id, storeOf(i))
     await write(cluster.router, 0, 0)
     cluster.hub.faults = { delayMsMin: DELAY_MS / 2, delayMsMax: DELAY_MS }
     await run(
       cluster,
-      shards.map(({ id, epoch }, i) => ({ store: `s${i + 1}`, shards: [{ shard: id, rangeEpoch: epoch.range }] })),
+      shards.map(({ id, epoch }, i) => ({ store: storeOf(i), shards: [{ shard: id, rangeEpoch: epoch.range }] })),
     )
   })
 }
@@ -43,9 +47,13 @@ function keysOf(writer: number): string[] {
 }
 
 /** Writes the count to the writer's key in each shard, atomically. */
-function write(router: Router, writer: number, count: number, timeoutMs = 10_000): Promise<unknown> {
+function write(router: Router, writer: number, count: number, timeoutMs?: number): Promise<unknown> {
+  return putAll(router, keysOf(writer), count, timeoutMs)
+}
+
+function putAll(router: Router, keys: readonly string[], count: number, timeoutMs = 10_000): Promise<unknown> {
   const value = Buffer.from(String(count))
-  const operations = keysOf(writer).map((key) => ({ kind: 'put', key, value, condition: { kind: 'none' } }) as const)
+  const operations = keys.map((key) => ({ kind: 'put', key, value, condition: { kind: 'none' } }) as const)
   return router.commit({ checks: [], ranges: [], operations }, { timeoutMs })
 }
 
@@ -91,21 +99,24 @@ async function repeat(
   return { commits: acknowledged.reduce((sum, count) => sum + count), snapshotsMin: Math.min(...snapshots) }
 }
 
+/** Measures the second half of the period, because the moving average of the barriers starts at zero. */
 async function barrierShare(replica: Replica, periodMs: number): Promise<number> {
+  const halfMs = periodMs / 2
+  await sleep(halfMs)
   let barrierMs = 0
-  for (let ms = 0; ms < periodMs; ms++) {
+  for (let ms = 0; ms < halfMs; ms++) {
     await sleep(1)
     if (replica.barrier !== undefined) barrierMs++
   }
-  return barrierMs / periodMs
+  return barrierMs / halfMs
 }
 
-async function assertKeepsRate(cluster: TestCluster, readers: readonly Reader[], periodMs = PERIOD_MS): Promise<void> {
+async function assertKeepsRate(cluster: TestCluster, readers: readonly Reader[]): Promise<void> {
   const replica = await cluster.leader(cluster.store('s1').map.map.shards[1]?.id ?? assert.fail())
-  const [beside, share] = await Promise.all([repeat(cluster, readers, periodMs), barrierShare(replica, periodMs)])
-  // The moving average of the barriers starts at zero, so a short period exceeds the long-run share of a fifth.
-  assert.ok(share > 0 && share < 0.4, `barriers took ${share} of the time`)
-  const alone = await repeat(cluster, [], periodMs)
+  const [beside, share] = await Promise.all([repeat(cluster, readers), barrierShare(replica, PERIOD_MS)])
+  // A period of a few barriers only approximates the long-run share of an eighth.
+  assert.ok(share > 0 && share < 0.2, `barriers took ${share} of the time`)
+  const alone = await repeat(cluster, [])
   const figures = JSON.stringify({ beside, alone: alone.commits })
   assert.ok(beside.commits >= (2 / 3) * alone.commits && beside.snapshotsMin >= 3, figures)
 }
@@ -122,19 +133,48 @@ function onRequest(cluster: TestCluster, intercept: (request: Request, store: st
   }
 }
 
-for (const [routers, callers, periodMs] of [
-  [1, 25, PERIOD_MS],
-  [20, 40, PERIOD_MS],
-  [3, 500, PERIOD_MS / 2],
+for (const [routers, callers] of [
+  [1, 25],
+  [20, 40],
+  [3, 500],
 ] as const)
   test(`transactions keep two thirds of their rate beside ${callers} snapshot readers on ${routers} routers`, () =>
     withLeaders(async (cluster) => {
       const own = Array.from({ length: routers }, () => cluster.addRouter())
       for (const router of own) await (await router.snapshot(ALL, {})).close()
       const readers = Array.from({ length: callers }, (_, i) => readerOf(own[i % routers] as Router, i % WRITERS))
-      await assertKeepsRate(cluster, readers, periodMs)
+      await assertKeepsRate(cluster, readers)
       await poll('all views are closed', WAIT_MS, () => cluster.runningStores().every(({ views }) => views.size === 0))
     }))
+
+test('transactions keep two thirds of their rate beside readers of overlapping ranges', () => {
+  const starts = [...'abcdefghijkl']
+  return withLeaders(async (cluster, leaders) => {
+    const commitsBeside = async (readers: number): Promise<number> => {
+      const untilMs = performance.now() + 2 * PERIOD_MS
+      const router = cluster.addRouter()
+      let commits = 0
+      const writing = Array.from({ length: WRITERS }, async (_, writer) => {
+        for (; performance.now() < untilMs; commits++) {
+          const first = cluster.random.below(starts.length)
+          const keys = [0, 4, 8].map((offset) => `${starts[(first + offset) % starts.length]}/${writer}`)
+          await putAll(cluster.router, keys, commits)
+        }
+      })
+      const reading = Array.from({ length: readers }, async (_, i) => {
+        const pair = { start: starts[i] ?? assert.fail(), end: starts[i + 2] }
+        await sleep(3 * i)
+        while (performance.now() < untilMs) await (await router.snapshot(pair, {})).close()
+      })
+      await Promise.all([...writing, ...reading])
+      return commits
+    }
+    const alone = await commitsBeside(0)
+    const replica = await cluster.leader(leaders[5]?.shards[0]?.shard ?? assert.fail())
+    const [beside, share] = await Promise.all([commitsBeside(starts.length - 1), barrierShare(replica, 2 * PERIOD_MS)])
+    assert.ok(beside >= (2 / 3) * alone && share > 0 && share < 0.25, JSON.stringify({ alone, beside, share }))
+  }, starts.slice(1))
+})
 
 test('the stores also limit the barriers of routers before 0.7.0, which do not ask for admission', () =>
   withLeaders(async (cluster, leaders) => {
@@ -296,11 +336,8 @@ test('a stuck transaction costs those of other shards one drain, and snapshots r
     }
     await write(cluster.router, 0, 1).catch(() => {})
     const taking = assert.rejects(cluster.router.snapshot(ALL, { timeoutMs: 3_000 }), /has unfinished transactions/)
-    const operations = ['b', 'l'].map(
-      (key) => ({ kind: 'put', key, value: Buffer.from('v'), condition: { kind: 'none' } }) as const,
-    )
     for (const untilMs = performance.now() + 3_000; performance.now() < untilMs; )
-      await cluster.router.commit({ checks: [], ranges: [], operations }, { timeoutMs: 1_000 })
+      await putAll(cluster.router, ['b', 'l'], 0, 1_000)
     await taking
     assert.equal(drains, 1)
     store.submit = submit
@@ -335,4 +372,22 @@ test('a drain that expires without a pin does not lengthen the next one', () =>
       await sleep(300)
       assert.equal(replica.barrier, undefined)
     }
+  }))
+
+test('an aborted call is rejected at once, and its views are closed without affecting its round', () =>
+  withLeaders(async (cluster, [first]) => {
+    const { router } = cluster
+    await assert.rejects(router.snapshot(ALL, { signal: AbortSignal.abort() }), { code: 'ABORTED' })
+    await cluster.ask('s1', { kind: 'drain', shards: first?.shards ?? [], round: 1 })
+    const controller = new AbortController()
+    const [aborted, kept] = [router.snapshot(ALL, { signal: controller.signal }), router.snapshot(ALL, {})]
+    await sleep(20)
+    controller.abort()
+    await assert.rejects(Promise.race([aborted, sleep(1)]), { code: 'ABORTED', retryable: true })
+    assert.equal(await countIn(await kept, 0), 0)
+    await sleep(2 * DELAY_MS)
+    assert.deepEqual(
+      cluster.runningStores().map(({ views }) => views.size),
+      [1, 1, 1],
+    )
   }))

@@ -19,8 +19,13 @@ import type { KvHolder } from '../../machine/index.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { WriteBarrier } from '../replica/write-barrier.ts'
 
-/** The long-run limit on the share of time for which a shard with writes has a barrier. */
-const BARRIER_SHARE = 1 / 5
+/**
+ * The long-run limit on the share of time for which a shard with writes has a barrier. Transactions lose more than that,
+ * because they also repeat their rejected attempts, and the barriers of their shards need not coincide.
+ */
+const BARRIER_SHARE = 1 / 8
+/** The part of the debt that one gap repays. The smaller it is, the more barriers pass before their share is reached. */
+const REPAID_PART = 1 / 4
 /** Twice the longest drain and write barrier together. A longer gap would make snapshots miss their default timeout. */
 const GAP_MS_MAX = 3_000
 /** A drain may take this multiple of the previous barrier, within the bounds, because load slows transactions down. */
@@ -95,7 +100,7 @@ export class BarrierPacer {
     if (hasBlocked) pace.neededMs = tookMs
     pace.debtMs = Math.max(0, pace.debtMs - (raisedMs - pace.liftedMs))
     if (hasDelayed) pace.debtMs += tookMs * (1 / BARRIER_SHARE - 1)
-    pace.debtMs = Math.min(pace.debtMs, GAP_MS_MAX / BARRIER_SHARE)
+    pace.debtMs = Math.min(pace.debtMs, GAP_MS_MAX / REPAID_PART)
     pace.liftedMs = nowMs
     pace.timer?.cancel()
     pace.timer = undefined
@@ -103,7 +108,7 @@ export class BarrierPacer {
   }
 
   #gapLeftMs({ debtMs, liftedMs }: Pace): number {
-    return liftedMs + Math.floor(debtMs * BARRIER_SHARE) - this.#clock.nowMs()
+    return liftedMs + Math.floor(debtMs * REPAID_PART) - this.#clock.nowMs()
   }
 
   #admitAfterGap(replica: Replica, pace: Pace): void {
