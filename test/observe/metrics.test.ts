@@ -24,7 +24,7 @@ test('exports every catalogue metric in Prometheus format', async () => {
   const page = createMetrics(() => anyReading(), new LoopDelay(systemClock))
   page.observe('/kv/{key}', 'PUT', 204, 0.002)
   page.observe('/kv/{key}', 'PUT', 204, 20)
-  page.observeCall('/kv/{key}', 'PUT', 204, 1)
+  page.callLatencies('/kv/{key}', 'PUT', 204).observe(1)
   const findings = [{ code: 'disk-stalled', severity: 'critical', subject: 's1' }]
   const families = parseExposition(
     await page.metrics({ findings, backups: [{ location: 'b', ageSeconds: 1 }], tolerance: { stores: 1 } }),

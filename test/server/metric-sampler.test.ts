@@ -45,9 +45,9 @@ test('each sample covers the interval since the previous one', () => {
 test('failed transactions and commands count, over HTTP or embedded', () => {
   const page = createMetrics(() => ({}), undefined)
   page.observe('/txn', 'POST', 503, 1)
-  page.observeCall('/txn', 'POST', 503, 1)
-  page.observeCall('/machines/{name}/{key}', 'POST', 429, 1)
-  page.observeCall('/kv/{key}', 'GET', 404, 1)
+  page.callLatencies('/txn', 'POST', 503).observe(1)
+  page.callLatencies('/machines/{name}/{key}', 'POST', 429).observe(1)
+  page.callLatencies('/kv/{key}', 'GET', 404).observe(1)
   const reading = { storage_sync_duration_seconds: [], storage_flush_duration_seconds: [] } as unknown as PartReading
   const { requests, failures, refusals } = new MetricSampler().read(reading, page.requests(), 1_000)
   assert.deepEqual([requests, failures, refusals], [4, 2, 1])

@@ -1,7 +1,7 @@
 /** The slow-request log with injected disk latency: attribution, cluster-wide queries and unreachable stores. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { silentEvents, silentLogger, silentTracer } from '../../src/base/index.ts'
+import { Histogram, silentEvents, silentLogger, silentTracer } from '../../src/base/index.ts'
 import { RouterClient } from '../../src/client/index.ts'
 import type { SlowRequestDocument } from '../../src/gateway/documents/index.ts'
 import { type Gateway, startGateway } from '../../src/gateway/index.ts'
@@ -221,8 +221,9 @@ testCluster('attributes slow transactions, locks and queue operations to the sto
 /** An application's client on the member, and the statuses that it counts. */
 function embed({ node, slow }: Member): { readonly db: RouterClient; readonly counted: string[] } {
   const counted: string[] = []
-  const observeCall = (route: string, method: string, status: number) => counted.push(`${method} ${route} ${status}`)
-  const observer = new EmbeddedCalls(systemClock, slow, { observeCall })
+  const callLatencies = (route: string, method: string, status: number): Histogram =>
+    Object.assign(new Histogram([]), { observe: () => counted.push(`${method} ${route} ${status}`) })
+  const observer = new EmbeddedCalls(systemClock, slow, { callLatencies })
   const tracing = { tracer: silentTracer, clock: systemClock, observer }
   return { db: new RouterClient(node.router, async () => {}, tracing, newClientWorld()), counted }
 }
@@ -285,4 +286,17 @@ testCluster("an application's calls count with the statuses of HTTP, and a wait 
   await assert.rejects(db.lock('lock', { ttl: 60, wait: 2_000 }), { code: 'PRECONDITION_FAILED' })
   assert.equal(counted[7], 'POST /locks/acquire 200')
   assert.deepEqual((await askSlow(member)).requests, [])
+})
+
+test("an application's get is timed from its first request, and lists all of them", () => {
+  let nowMs = 1_000
+  const taken: { readonly tookMs: number; readonly calls: number }[] = []
+  const slow = { afterMs: 100, keepsKeys: false, take: (request: (typeof taken)[number]) => void taken.push(request) }
+  const latencies = new Histogram([])
+  const clock = { ...systemClock, nowMs: () => nowMs }
+  const call = new EmbeddedCalls(clock, slow, { callLatencies: () => latencies }).begin('get', 'key')
+  for (; nowMs < 1_750; nowMs += 250)
+    call.sent({ startedMs: nowMs, sentMs: nowMs, shard: 2, store: 's1', isRead: true, detours: [] })
+  call.ended(true)
+  assert.deepEqual([latencies.sum, taken.map(({ tookMs, calls }) => [tookMs, calls])], [0.75, [[750, 3]]])
 })

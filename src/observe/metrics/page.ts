@@ -28,8 +28,8 @@ export interface MetricsPage {
   metrics(health?: Health): Promise<string>
   /** Records a completed HTTP request. */
   observe(route: string, method: string, status: number, seconds: number): void
-  /** Records a completed call on an embedded store, as its equivalent HTTP request. */
-  observeCall(route: string, method: string, status: number, seconds: number): void
+  /** Returns the histogram for the calls on an embedded store that are equivalent to this HTTP request. */
+  callLatencies(route: string, method: string, status: number): Histogram
   /** Returns the latency histograms of both since startup, by route, method and status. */
   requests(): Iterable<HistogramSample>
 }
@@ -63,26 +63,32 @@ export function createMetrics(read: () => Partial<PartReading>, delay: LoopDelay
       return text + (await registry.metrics())
     },
     requests: () => [...requests.samples, ...calls.samples],
-    observe: requests.observe,
-    observeCall: calls.observe,
+    observe: (route, method, status, seconds) => requests.histogramOf(route, method, status).observe(seconds),
+    callLatencies: calls.histogramOf,
   }
 }
 
-function latencySeries(): Pick<MetricsPage, 'observe'> & { readonly samples: readonly HistogramSample[] } {
+interface LatencySeries {
+  readonly samples: readonly HistogramSample[]
+  histogramOf(route: string, method: string, status: number): Histogram
+}
+
+function latencySeries(): LatencySeries {
+  const unreported = new Histogram(SECONDS_BOUNDS)
   const samples: HistogramSample[] = []
   const byStatus: HistogramSample[][] = []
   return {
     samples,
-    observe(route, method, status, seconds): void {
+    histogramOf(route, method, status) {
       // Avoid building a string key, because this runs for every request.
       let sample = byStatus[status]?.find(({ labels }) => labels[0] === route && labels[1] === method)
       if (sample === undefined) {
-        if (samples.length >= REQUEST_SERIES_MAX) return
+        if (samples.length >= REQUEST_SERIES_MAX) return unreported
         sample = { labels: [route, method, String(status)], histogram: new Histogram(SECONDS_BOUNDS) }
         samples.push(sample)
         byStatus[status] = [...(byStatus[status] ?? []), sample]
       }
-      sample.histogram.observe(seconds)
+      return sample.histogram
     },
   }
 }

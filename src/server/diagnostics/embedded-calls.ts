@@ -4,7 +4,7 @@
  * and the executor do not use the application's client, so nothing is recorded twice.
  */
 import type { Key } from '../../../shard-map/index.ts'
-import type { Clock, TraceContext } from '../../base/index.ts'
+import type { Clock, Histogram, TraceContext } from '../../base/index.ts'
 import type { CallObserver, ObservedCall } from '../../client/index.ts'
 import { CALLS_MAX, type SlowPort, slowRequestOf } from '../../gateway/index.ts'
 import type { MetricsPage } from '../../observe/index.ts'
@@ -44,65 +44,93 @@ function post(route: string): Equivalent {
   return { method: 'POST', route, status: 200 }
 }
 
+/** What the calls of one operation have in common. */
+interface Operation extends Equivalent {
+  readonly name: string
+  /** The histogram of its successes, once there is one. */
+  successes: Histogram | undefined
+}
+
 export class EmbeddedCalls implements CallObserver {
   readonly #clock: Clock
   readonly #slow: SlowPort
-  readonly #metrics: Pick<MetricsPage, 'observeCall'>
-  readonly #equivalents = new Map(Object.entries(EQUIVALENTS))
+  readonly #metrics: Pick<MetricsPage, 'callLatencies'>
+  readonly #operations = new Map<string, Operation>()
   #slowCalls = 0
 
-  constructor(clock: Clock, slow: SlowPort, metrics: Pick<MetricsPage, 'observeCall'>) {
+  constructor(clock: Clock, slow: SlowPort, metrics: Pick<MetricsPage, 'callLatencies'>) {
     this.#clock = clock
     this.#slow = slow
     this.#metrics = metrics
   }
 
-  begin(operation: string, key: Key | undefined): ObservedCall {
-    let equivalent = this.#equivalents.get(operation)
-    if (equivalent === undefined) {
-      equivalent = post(`/${operation}`)
-      this.#equivalents.set(operation, equivalent)
-    }
-    return new Call(this, operation, equivalent, key, this.#clock.nowMs())
+  begin(name: string, key: Key | undefined): ObservedCall {
+    // A get begins with its request, whose time the router has read. The clock is a measurable part of a cached get.
+    const startedMs = name === 'get' ? undefined : this.#clock.nowMs()
+    return new Call(this, this.#operations.get(name) ?? this.#addOperation(name), key, startedMs)
+  }
+
+  #addOperation(name: string): Operation {
+    const { method, route, status } = EQUIVALENTS[name] ?? post(`/${name}`)
+    const operation = { name, method, route, status, successes: undefined }
+    this.#operations.set(name, operation)
+    return operation
   }
 
   record(call: Call, status: number): void {
-    const { method, route } = call.equivalent
-    const tookMs = this.#clock.nowMs() - call.startedMs
-    this.#metrics.observeCall(route, method, status, tookMs / 1000)
-    const slow = this.#slow
-    if (tookMs < slow.afterMs) return
-    const { operation, key, startedMs, trace, calls = [] } = call
+    const nowMs = this.#clock.nowMs()
+    const startedMs = call.startedMs ?? call.first?.startedMs ?? nowMs
+    const tookMs = nowMs - startedMs
+    this.#latenciesOf(call.operation, status).observe(tookMs / 1000)
+    if (tookMs >= this.#slow.afterMs) this.#recordSlow(call, status, startedMs, tookMs)
+  }
+
+  #latenciesOf(operation: Operation, status: number): Histogram {
+    const { route, method } = operation
+    if (status !== operation.status) return this.#metrics.callLatencies(route, method, status)
+    operation.successes ??= this.#metrics.callLatencies(route, method, status)
+    return operation.successes
+  }
+
+  #recordSlow(
+    { operation, key, trace, first, later = [] }: Call,
+    status: number,
+    startedMs: number,
+    tookMs: number,
+  ): void {
+    const { name, method, route } = operation
     const requestId = `call-${++this.#slowCalls}`
+    const calls = first === undefined ? [] : [first, ...later]
     const ended = { requestId, method, route, startedMs, span: trace && { context: trace }, key, calls }
-    slow.take({ ...slowRequestOf(ended, status, tookMs, slow.keepsKeys), operation })
+    this.#slow.take({ ...slowRequestOf(ended, status, tookMs, this.#slow.keepsKeys), operation: name })
   }
 }
 
 class Call implements ObservedCall {
   readonly #recorder: EmbeddedCalls
-  readonly operation: string
-  readonly equivalent: Equivalent
+  readonly operation: Operation
   readonly key: Key | undefined
-  readonly startedMs: number
+  readonly startedMs: number | undefined
   trace: TraceContext | undefined
-  calls: CallAccount[] | undefined
+  /** Most calls send one request, and need no array. */
+  first: CallAccount | undefined
+  later: CallAccount[] | undefined
 
-  constructor(recorder: EmbeddedCalls, operation: string, equivalent: Equivalent, key: Key | undefined, nowMs: number) {
+  constructor(recorder: EmbeddedCalls, operation: Operation, key: Key | undefined, startedMs: number | undefined) {
     this.#recorder = recorder
     this.operation = operation
-    this.equivalent = equivalent
     this.key = key
-    this.startedMs = nowMs
+    this.startedMs = startedMs
   }
 
   sent(call: CallAccount): void {
-    if (this.calls === undefined) this.calls = [call]
-    else if (this.calls.length < CALLS_MAX) this.calls.push(call)
+    if (this.first === undefined) this.first = call
+    else if (this.later === undefined) this.later = [call]
+    else if (1 + this.later.length < CALLS_MAX) this.later.push(call)
   }
 
   ended(isFound: boolean): void {
-    this.#recorder.record(this, isFound ? this.equivalent.status : ERROR_TABLE.KEY_NOT_FOUND.httpStatus)
+    this.#recorder.record(this, isFound ? this.operation.status : ERROR_TABLE.KEY_NOT_FOUND.httpStatus)
   }
 
   failed(error: unknown): void {
