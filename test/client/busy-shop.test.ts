@@ -72,6 +72,7 @@ test('a shop with 200 callers runs beside workers, watchers, snapshots, a backup
       clients,
       orders: 1_000,
       operationsPerCaller: scaled(20),
+      stepMsMax: 5_000,
       startBackup: () => startBackup(cluster.addRouter()),
       async move() {
         const shard = shards.at(-1)?.id ?? assert.fail()

@@ -43,6 +43,8 @@ export interface ShopSite {
   readonly orders: number
   /** The run lasts until the move has ended, and half of the callers have completed this many operations. */
   readonly operationsPerCaller: number
+  /** A step that takes longer is a failure, so that a whole group cannot starve. Only virtual time can have a limit. */
+  readonly stepMsMax?: number
   startBackup(): RunningBackup
   /** Moves the replica that leads the records to another store. */
   move(): Promise<void>
@@ -66,7 +68,7 @@ export async function runBusyShop(site: ShopSite): Promise<void> {
   )
   await shop.load(CALLERS)
 
-  const tasks = new Tasks()
+  const tasks = new Tasks(site.stepMsMax)
   const backup = site.startBackup()
   const watchers = Object.values(KEY_PREFIXES).map((prefix, i) => watch(tasks, clientOf(i), prefix))
   const jobs = { pushed: 0, done: [] as number[] }
@@ -125,7 +127,12 @@ class Tasks {
   readonly #repeating: Promise<void>[] = []
   readonly #following: Promise<void>[] = []
   readonly #stopped = new AbortController()
+  readonly #stepMsMax: number
   #repeats = true
+
+  constructor(stepMsMax = Number.POSITIVE_INFINITY) {
+    this.#stepMsMax = stepMsMax
+  }
 
   fail(error: unknown): void {
     this.failures.push(`${Object(error).code}: ${error}`)
@@ -136,7 +143,10 @@ class Tasks {
     const counts: number[] = Array(callers).fill(0)
     const call = async (caller: number): Promise<void> => {
       for (let count = 1; this.#repeats; count++) {
+        const startedMs = performance.now()
         await step(caller)
+        const tookMs = performance.now() - startedMs
+        assert.ok(tookMs <= this.#stepMsMax, `a step of one of ${callers} callers took ${tookMs} ms`)
         counts[caller] = count
       }
     }
