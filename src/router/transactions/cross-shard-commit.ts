@@ -114,7 +114,9 @@ async function awaitBarrier(
     anyReplica: false,
   }
   const untilMs = startedMs + BARRIER_WAIT_SHARE * (commit.deadlineMs - startedMs)
-  const waiting = route(context, target, until(context, commit.options, untilMs)).then(
+  // A witness would take the wait for the confirmation of a read.
+  const options = until(context, { ...commit.options, witness: undefined }, untilMs)
+  const waiting = route(context, target, options).then(
     () => true,
     (error: unknown) => {
       // A store before 0.7.0 rejects the request. The next attempt reports any other failure.
