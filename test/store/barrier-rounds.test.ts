@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { LIMITS } from '../../src/base/index.ts'
 import { errorValue, type Reply, type Request } from '../../src/protocol/index.ts'
-import type { Router, Snapshot } from '../../src/router/index.ts'
+import type { CallAccount, CallOptions, Router, Snapshot } from '../../src/router/index.ts'
 import type { Replica } from '../../src/store/index.ts'
 import { furtherUsage, type ViewUsage } from '../../src/store/views/view-limits.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
@@ -47,14 +47,14 @@ function keysOf(writer: number): string[] {
 }
 
 /** Writes the count to the writer's key in each shard, atomically. */
-function write(router: Router, writer: number, count: number, timeoutMs?: number): Promise<unknown> {
-  return putAll(router, keysOf(writer), count, timeoutMs)
+function write(router: Router, writer: number, count: number, timeoutMs = 10_000): Promise<unknown> {
+  return putAll(router, keysOf(writer), count, { timeoutMs })
 }
 
-function putAll(router: Router, keys: readonly string[], count: number, timeoutMs = 10_000): Promise<unknown> {
+function putAll(router: Router, keys: readonly string[], count: number, options: CallOptions = {}): Promise<unknown> {
   const value = Buffer.from(String(count))
   const operations = keys.map((key) => ({ kind: 'put', key, value, condition: { kind: 'none' } }) as const)
-  return router.commit({ checks: [], ranges: [], operations }, { timeoutMs })
+  return router.commit({ checks: [], ranges: [], operations }, options)
 }
 
 async function countIn(snapshot: Snapshot, writer: number): Promise<number> {
@@ -266,10 +266,12 @@ test("the further views of a pin count for a token's share, but retain no more m
   assert.equal(furtherUsage(usage, 5, [], [], 4 << 20).length, 5)
 })
 
-test('calls share the drain of a store before 0.7.0, and pin their views separately', () =>
+test('only a store before 0.7.0 gets a pin for each call of a round', () =>
   withLeaders(async (cluster) => {
     const asked: string[] = []
+    const askedOfCurrent: (number | undefined)[] = []
     onRequest(cluster, (request, store) => {
+      if (store === 's1' && request.kind === 'pin') askedOfCurrent.push(request.furtherViews)
       if (store !== 's2') return undefined
       if (request.kind === 'drain') asked.push('drain')
       if (request.kind === 'pin') asked.push(`pin ${request.furtherViews}`)
@@ -278,6 +280,7 @@ test('calls share the drain of a store before 0.7.0, and pin their views separat
     })
     await Promise.all([0, 1].map(() => readerOf(cluster.router, 0)([])))
     assert.deepEqual(asked, ['drain', 'pin 0', 'pin 0'])
+    assert.deepEqual(askedOfCurrent, [1])
     await repeat(cluster, Array(5).fill(readerOf(cluster.router, 0)), PERIOD_MS / 2)
   }))
 
@@ -337,7 +340,7 @@ test('a stuck transaction costs those of other shards one drain, and snapshots r
     await write(cluster.router, 0, 1).catch(() => {})
     const taking = assert.rejects(cluster.router.snapshot(ALL, { timeoutMs: 3_000 }), /has unfinished transactions/)
     for (const untilMs = performance.now() + 3_000; performance.now() < untilMs; )
-      await putAll(cluster.router, ['b', 'l'], 0, 1_000)
+      await putAll(cluster.router, ['b', 'l'], 0, { timeoutMs: 1_000 })
     await taking
     assert.equal(drains, 1)
     store.submit = submit
@@ -389,5 +392,24 @@ test('an aborted call is rejected at once, and its views are closed without affe
     assert.deepEqual(
       cluster.runningStores().map(({ views }) => views.size),
       [1, 1, 1],
+    )
+  }))
+
+test('the wait for a barrier is not reported to the slow log as a read', () =>
+  withLeaders(async (cluster, leaders) => {
+    const { store, shards } = leaders[1] ?? assert.fail()
+    let waits = 0
+    onRequest(cluster, ({ kind }) => {
+      if (kind === 'await-barrier') waits++
+      return undefined
+    })
+    await cluster.ask(store, { kind: 'drain', shards, round: 1 })
+    const calls: CallAccount[] = []
+    await putAll(cluster.router, keysOf(0), 1, { witness: { sent: (call) => calls.push(call) } })
+    assert.ok(waits > 0 && calls.length > 0)
+    // The drain lasts 250 ms, and any other request a few round trips.
+    assert.deepEqual(
+      calls.filter(({ timing }) => (timing?.raftMs ?? 0) > 100),
+      [],
     )
   }))

@@ -14,7 +14,7 @@
  * A call can join until the pins are sent, and no later: its snapshot must show a time after the call. Rounds of other
  * ranges and other routers are admitted together, so they share the barrier too.
  */
-import { LIMITS } from '../../base/index.ts'
+import { LIMITS, present } from '../../base/index.ts'
 import { errorValue, type KeySpan } from '../../protocol/index.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import {
@@ -134,41 +134,50 @@ export class BarrierRounds {
       for (const { resolve } of members) resolve({ ...failure, usedBarrier: false })
       return
     }
-    // A store before 0.7.0 pins one view per request.
-    const groups = admissions.some(isUnsupported) ? members.map((member) => [member]) : [members]
-    await Promise.all(
-      groups.map(async (group) => {
-        const result = await this.#pinAndRelease(round, group)
-        for (const [i, { resolve }] of group.entries())
-          resolve('error' in result ? result : (result[i] ?? NO_VIEW_LEFT))
-      }),
+    const result = await this.#pinAndRelease(
+      round,
+      targets.filter((_, i) => isUnsupported(present(admissions[i], 'an admission'))),
     )
+    for (const [i, { resolve }] of members.entries()) resolve('error' in result ? result : (result[i] ?? NO_VIEW_LEFT))
   }
 
-  /** Returns a snapshot for each member, or for as many as the limits of the stores allow. */
-  async #pinAndRelease(round: Round, members: readonly Member[]): Promise<readonly SnapshotPart[][] | Refusal> {
+  /**
+   * Returns a snapshot for each member, or for as many as the limits of the stores allow. The `older` stores, before
+   * 0.7.0, pin one view per request, so they get a further pin for each further member.
+   */
+  async #pinAndRelease(round: Round, older: readonly LeaderShards[]): Promise<readonly SnapshotPart[][] | Refusal> {
     const context = this.#context
-    const { id, scope, targets } = round
+    const { id, scope, targets, members } = round
     const failedBarriers = members.reduce((most, member) => Math.max(most, member.failedBarriers), 0)
     const wantedMs = Math.max(BARRIER_MS_FIRST * 2 ** failedBarriers, Math.ceil(BARRIER_FACTOR * this.#pinMs))
     const restMs = Math.min(LIMITS.restMsMax, wantedMs)
-    const pin = { kind: 'pin', ...scope, restMs, round: id, furtherViews: members.length - 1 } as const
+    const pin = { kind: 'pin', ...scope, restMs, round: id } as const
+    const asked = [...targets, ...members.slice(1).flatMap(() => older)]
+    const furtherViewsAt = (i: number): number => (older.includes(asked[i] as LeaderShards) ? 0 : members.length - 1)
     const sentMs = context.clock.nowMs()
-    const pins = await this.#sendAll(round, (shards) => ({ ...pin, shards }), restMs + RESPONSE_MS)
+    const pins = await this.#sendAll(
+      { ...round, targets: asked },
+      (shards, i) => ({ ...pin, shards, furtherViews: furtherViewsAt(i) }),
+      restMs + RESPONSE_MS,
+    )
     this.#pinMs = context.clock.nowMs() - sentMs
-    const parts = partsIn(targets, pins)
-    const views = parts.map(viewsOf)
-    let failure = rejectionIn(context, targets, pins, 'pinned') ?? holeIn(scope, parts)
-    if (failure === undefined) {
-      const release = (_: unknown, i: number) =>
-        ({ kind: 'view', view: (parts[i] as SnapshotPart).pinned.view, step: 'release' }) as const
-      failure = rejectionIn(context, targets, await this.#sendAll(round, release, RESPONSE_MS), 'done')
-    }
+    const parts = partsIn(asked, pins)
+    const firstPins = pins.slice(0, targets.length)
+    let failure = rejectionIn(context, targets, firstPins, 'pinned')
     // A store that no longer leads all of its shards has rejected the pin without ending its drain.
-    if (parts.length < targets.length) this.#endDrains(round)
+    if (failure !== undefined) this.#endDrains(round)
+    failure ??= holeIn(scope, partsIn(targets, firstPins)) ?? (await this.#release(round, parts))
+    const views = targets.map(({ store }) => parts.filter((part) => part.store === store).flatMap(viewsOf))
     const count = failure === undefined ? Math.min(...views.map(({ length }) => length)) : 0
     for (const own of views) closeParts(context, own.slice(count))
     return failure ?? Array.from({ length: count }, (_, i) => views.map((own) => own[i] as SnapshotPart))
+  }
+
+  async #release(round: Round, parts: readonly SnapshotPart[]): Promise<Refusal | undefined> {
+    const targets = parts.map(({ store }) => round.targets.find((target) => target.store === store) as LeaderShards)
+    const release = (_: unknown, i: number) =>
+      ({ kind: 'view', view: (parts[i] as SnapshotPart).pinned.view, step: 'release' }) as const
+    return rejectionIn(this.#context, targets, await this.#sendAll({ ...round, targets }, release, RESPONSE_MS), 'done')
   }
 
   /** Best effort, because a drain expires. */
