@@ -86,7 +86,13 @@ test('small pages reserve less, and a page that is suddenly large is still whole
     for (let i = 0; i < 14; i++) await scan()
     assert.deepEqual(await scan(), [2.25])
     await client.put('k105', Buffer.alloc(MiB))
+    const { mock } = t.mock.method(cluster.store('s1').options.data, 'scan')
     assert.deepEqual([await scan(), await scan()], [[2.25, 6], [6]])
+    assert.deepEqual(
+      mock.calls.map((call) => call.arguments[0].start),
+      ['k', 'k', 'k'],
+      'each page is from one point in time',
+    )
   }))
 
 test('a page that a known range holds needs no reservation', () =>

@@ -76,6 +76,18 @@ for (const callers of [20, 200])
     assert(waits.every(({ length }) => length >= Math.floor(10_000 / boundMs)))
   })
 
+test('the readers of a common key do not starve beside readers of rarer keys', () => {
+  const store = new BusyStore()
+  let reads = 0
+  const waits = Array.from({ length: 200 }, (_, i) =>
+    store.repeat(() => (i % 2 === 0 ? 'orders/' : String.fromCharCode(reads++ % 97))),
+  )
+  store.clock.advance(10_000)
+  const boundMs = 2 * waits.length * READ_MS
+  assert(Math.max(...waits.flat()) <= boundMs, `a read waited for ${Math.max(...waits.flat())} ms`)
+  assert(waits.every(({ length }) => length >= Math.floor(10_000 / boundMs)))
+})
+
 test('a read that follows a burst of the same keys does not wait for it', () => {
   const store = new BusyStore()
   for (let i = 0; i < 1_000; i++) store.scan('orders/', () => {})
