@@ -146,7 +146,7 @@ test('merges results from other stores in order and validates filters', async (t
   assert.deepEqual(answer.missing, [{ store: 's3', reason: 'store s3 does not answer' }])
   assert.deepEqual(asked[0], ['s2', 'slow', { limit: 2, shard: 5, sinceMs: Date.parse('2026-01-31T00:00:00Z') }])
   const csv = await h.ask('/admin/slow?format=csv')
-  assert.match(csv.text, /^ts,store,method,route,status,tookMs,shard,servedBy,receiveMs,.*sentence\r\n2026/)
+  assert.match(csv.text, /^ts,store,method,route,status,tookMs,shard,servedBy,receiveMs,.*sentence,operation\r\n2026/)
   assert.equal(csv.headers['flotilla-missing-stores'], 's3')
   for (const query of ['format=sse', 'limit=0', 'shard=x', 'since=yesterday', 'peer=s1'])
     await h.problem(`/admin/slow?${query}`, {}, 400, 'INVALID_ARGUMENT')
