@@ -166,3 +166,14 @@ test('beside readers that fill the link, a snapshot succeeds or fails at its dea
       await Promise.all(readers)
     }
   }))
+
+test('a watch that cannot start behind a backlog of replies fails by its deadline', () =>
+  withLink(async ({ router }) => {
+    const gets = Promise.all(KEYS.map((key) => router.get(key, READ)))
+    await delay(1_000)
+    const startMs = systemClock.nowMs()
+    const watch = router.watch({ ...ALL, from: undefined, previous: false, initial: false }, { timeoutMs: 5_000 })
+    await assert.rejects(watch.next(), { code: 'TIMEOUT' })
+    assert(systemClock.nowMs() - startMs <= 5_000)
+    await gets
+  }))

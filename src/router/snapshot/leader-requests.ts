@@ -11,6 +11,7 @@ import {
   type Request,
 } from '../../protocol/index.ts'
 import type { RequestFailure } from '../../transport/index.ts'
+import { slowLink } from '../channel.ts'
 import { deadlineOf } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import type { CallOptions } from '../types.ts'
@@ -24,6 +25,7 @@ export interface SnapshotPart {
 /** The reply timeout, in addition to the duration of the barrier. */
 export const RESPONSE_MS = 1_000
 const MANY_SHARDS = 4
+const CONGESTION_CHECK_MS = 100
 
 export interface LeaderShards {
   readonly store: StoreId
@@ -63,16 +65,19 @@ export function withinDeadline(
 ): Promise<readonly SnapshotPart[]> {
   const { clock, channel } = context
   return new Promise((resolve, reject) => {
-    const timer = clock.after(deadlineOf(context, options) - clock.nowMs(), () => {
-      if (!channel.isCongested) return
-      reject(
-        new FlotillaError(errorValue('TIMEOUT', 'the replies of the stores wait behind other data on a slow link')),
-      )
+    const check = (): void => {
+      // A congestion can pause, and go on before the steps have ended.
+      if (!channel.isCongested) {
+        timer = clock.after(CONGESTION_CHECK_MS, check)
+        return
+      }
+      reject(new FlotillaError(slowLink()))
       running.then(
         (parts) => closeParts(context, parts),
         () => {},
       )
-    })
+    }
+    let timer = clock.after(deadlineOf(context, options) - clock.nowMs(), check)
     running.finally(() => timer.cancel()).then(resolve, reject)
   })
 }

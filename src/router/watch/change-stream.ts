@@ -17,6 +17,7 @@ import {
   positionsWithin,
   raiseWithin,
 } from '../../protocol/index.ts'
+import { deadlineOf } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import type { BarrierRounds } from '../snapshot/barrier-rounds.ts'
 import { closeParts, withinDeadline } from '../snapshot/leader-requests.ts'
@@ -59,8 +60,10 @@ export async function fetchChanges(
   context: RoutingContext,
   range: KeySpan,
   tokens: { readonly from: string; readonly to: string },
-  { timeoutMs, signal }: CallOptions,
+  options: CallOptions,
 ): Promise<ChangesPage> {
+  const { timeoutMs, signal } = options
+  const deadlineMs = deadlineOf(context, options)
   const [from, to] = [positionsOf(range, tokens.from), positionsOf(range, tokens.to)]
   await context.refresher.whenKnown(timeoutMs)
   const readers = context.view.covering(range.start, range.end).map((shard) => new ShardReader(shard, range, from, to))
@@ -73,7 +76,7 @@ export async function fetchChanges(
   const lane = async (): Promise<void> => {
     for (const reader of pending)
       while (reader.hasMore && isWanted() && bytes < PAGE_BYTES && context.clock.nowMs() < untilMs)
-        for (const section of await reader.poll(context, isWanted)) {
+        for (const section of await reader.poll(context, isWanted, deadlineMs)) {
           bytes += section.changes.length
           reader.consume(section, changes)
         }
@@ -113,7 +116,7 @@ class ShardReader {
     return !this.#hasMoved && !positionsReach(this.#span, this.at, this.#goal)
   }
 
-  async poll(context: RoutingContext, isWanted: () => boolean): Promise<readonly ChangesSection[]> {
+  async poll(context: RoutingContext, isWanted: () => boolean, deadlineMs: number): Promise<readonly ChangesSection[]> {
     const feed = context.random.below(2 ** 22) * 2 ** 31 + context.random.below(2 ** 31)
     const request = {
       feed,
@@ -124,7 +127,7 @@ class ShardReader {
       after: this.at,
       spans: [this.#span],
     } as const
-    const result = await pollChanges(context, this.#shard, request, isWanted, () => {})
+    const result = await pollChanges(context, this.#shard, request, isWanted, () => {}, deadlineMs)
     if ('error' in result) throw new FlotillaError(result.error)
     this.#hasMoved = result.kind === 'moved'
     return result.kind === 'changes' ? result.reply.sections : []

@@ -15,6 +15,7 @@ import {
   type Positions,
   UNREAD,
 } from '../../protocol/index.ts'
+import { slowLink } from '../channel.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import type { Watch, WatchCallOptions, WatchRequest } from '../types.ts'
 import { partsOf } from './compare-tokens.ts'
@@ -402,7 +403,7 @@ export class WatchHub {
     if (this.#watches.size + this.#feeds.size > 0) this.#timer = clock.after(TICK_MS, () => this.#tick())
   }
 
-  /** Fails a watch that did not start in time, if a shard has reported a reason. */
+  /** Fails a watch that did not start in time, if a shard has reported a reason or the link is congested. */
   #failStart({ watcher }: WatchState): void {
     const { start, end } = watcher.range
     for (const shard of this.#context.view.covering(start, end)) {
@@ -411,6 +412,7 @@ export class WatchHub {
       watcher.fail(rejection)
       return
     }
+    if (this.#context.channel.isCongested) watcher.fail(slowLink())
   }
 
   #sendProgress(state: WatchState): void {
