@@ -197,6 +197,14 @@ test('a blocked write reserves all that it reads and writes', () => {
   assert.deepEqual(Object.fromEntries(idempotent.keys), { r: 'read', w: 'write' })
   const { keys } = accessOf({ kind: 'delete-range', rangeEpoch: 1, start: 'a', end: 'z', keysMax: 10 })
   assert.deepEqual(Object.fromEntries(keys), { blocked: 'write' })
+  const block = {
+    keys: ['i', 'j'],
+    values: Uint8Array.of(1, 2),
+    valueEnds: Uint32Array.of(1, 2),
+    ttlSeconds: undefined,
+  }
+  const ingested = accessOf({ kind: 'ingest', rangeEpoch: 1, block })
+  assert.deepEqual(Object.fromEntries(ingested.keys), { i: 'write', j: 'write' })
 })
 
 test('a round rejects only the prepares that would block its request, and a stuck lock gets one round', () => {
