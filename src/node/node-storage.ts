@@ -70,6 +70,14 @@ export interface StorageOptions {
   readonly logger: Logger
 }
 
+/** The sizes in force whose defaults follow the disk. In-memory storage has neither segments nor a reserve. */
+export interface StorageSizes {
+  readonly logBytes: number
+  readonly segmentBytes?: number
+  /** The reserve of the data disk. */
+  readonly reserveBytes?: number | undefined
+}
+
 /** A store's durable storage: a real directory or a simulated disk. */
 export interface NodeStorage {
   /** Identifies the data directory. A new incarnation under the same store id means that data was lost. */
@@ -77,6 +85,8 @@ export interface NodeStorage {
   openLog(): LogStore
   /** Defaults to the limits for a large disk. */
   readonly logLimits?: LogLimits
+  /** Absent for a simulated disk. */
+  readonly sizes?: StorageSizes
   readonly engine: DataEngine
   readonly formatMark: FormatMark
   /** Stores the directory generation. Absent for in-memory storage. */
@@ -104,11 +114,13 @@ export interface NodeStorage {
 export async function openStorage(options: StorageOptions): Promise<NodeStorage> {
   const { id, clusterId, random, logger } = options
   if (options.dir === undefined || options.engine === 'memory') {
+    const { logBytes = logBytesFor() } = options
     return {
       // A restart loses all in-memory data, so it must produce a new incarnation.
       incarnation: uniqueName(),
       openLog: () => new MemoryLog((run) => options.clock.soon(run)),
-      logLimits: { bytes: options.logBytes ?? logBytesFor(), isInMemory: true },
+      logLimits: { bytes: logBytes, isInMemory: true },
+      sizes: { logBytes },
       engine: { kind: 'memory', disk: new MemoryDisk() },
       formatMark: new MemoryFormatMark(),
       release: async () => {},
@@ -160,6 +172,7 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
     incarnation: directory.incarnation,
     openLog: () => openSegmentLog({ files, segmentBytes, random, logger }),
     logLimits: { bytes: logBytes },
+    sizes: { logBytes, segmentBytes, reserveBytes: dataDisk && reserveOf(options, dataDisk) },
     engine: { kind: engine, directory: dir, ...tables },
     formatMark: directory,
     generations: logLock === undefined ? generations : withLogGeneration(generations, dir, ownership),
@@ -181,16 +194,17 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
 /** The free space that RocksDB needs to compact a large store. */
 const ROCKS_COMPACTION_BYTES = 850 * 1024 * 1024
 
-function checkRocksReserve(
-  { diskLimits = DISK_LIMITS_DEFAULT, logger }: StorageOptions,
-  { capacityBytes }: DiskSpace,
-): void {
-  const reserve = Math.round(reserveBytes(diskLimits, capacityBytes))
-  if (diskLimits.reserve !== undefined || reserve >= ROCKS_COMPACTION_BYTES) return
-  logger.log(
+function reserveOf({ diskLimits = DISK_LIMITS_DEFAULT }: StorageOptions, disk: DiskSpace): number {
+  return Math.round(reserveBytes(diskLimits, disk.capacityBytes))
+}
+
+function checkRocksReserve(options: StorageOptions, disk: DiskSpace): void {
+  const reserve = reserveOf(options, disk)
+  if (options.diskLimits?.reserve !== undefined || reserve >= ROCKS_COMPACTION_BYTES) return
+  options.logger.log(
     'warn',
     'RocksDB compactions may fill this disk; use a larger disk or set storage.disk.reserve (see "Disk space" in the manual)',
-    { capacityBytes, reserveBytes: reserve },
+    { capacityBytes: disk.capacityBytes, reserveBytes: reserve },
   )
 }
 

@@ -86,7 +86,7 @@ import { Closers } from './closers.ts'
 import { followClusterCompression, foundingSettings } from './cluster-compression.ts'
 import { createMachine } from './machines.ts'
 import type { NodeOptions, SharedId } from './node-options.ts'
-import { type NodeStorage, openStorage, type StorageOptions } from './node-storage.ts'
+import { type NodeStorage, openStorage, type StorageOptions, type StorageSizes } from './node-storage.ts'
 
 /** How long startup waits for the bootstrap decision before continuing without it. */
 const BOOTSTRAP_WAIT_MS = 1_500
@@ -103,6 +103,7 @@ export interface Node {
   readonly log: LogStore
   readonly data: DataStore
   readonly transport: Transport
+  readonly storageSizes: StorageSizes | undefined
   /** Resolves on a fatal error, after which the process should exit. */
   readonly failed: Promise<Error>
   /** Returns the reasons why the store is not ready, or an empty list. */
@@ -194,10 +195,10 @@ export async function composeNode(options: NodeOptions, storage: NodeStorage): P
     closers.add(async () => executor.close())
     const notReady = (): string[] => store.readiness.reasons()
     const close = (): Promise<void> => closers.closeAll()
-    const { engine } = storage
+    const { engine, sizes: storageSizes } = storage
     const compression = (): Compression => (engine.kind === 'classic-level' && engine.compression?.current) || 'none'
     const parts = { store, features, membership, router, executor, log, data, transport }
-    return { id, ...parts, failed, notReady, compression, close }
+    return { id, ...parts, storageSizes, failed, notReady, compression, close }
   } catch (error) {
     await closers.closeAll()
     throw error

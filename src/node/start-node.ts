@@ -10,7 +10,7 @@
  */
 import { errorMessage, type Logger, recordKindOf } from '../base/index.ts'
 import { invalidArgument } from '../client/index.ts'
-import { acceptsSetting, type Config, defaultMemoryBytes, type SettingSource } from '../config/index.ts'
+import { acceptsSetting, type Config, defaultMemoryBytes, formatBytes, type SettingSource } from '../config/index.ts'
 import {
   Certificates,
   EmbeddedCalls,
@@ -230,10 +230,14 @@ function withDirectoryEngine(config: Config, sources: ReadonlyMap<string, Settin
 
 /** The defaults that depend on the machine, the directory or the host. The compression can change after the start. */
 function chosenDefaultsOf(node: Node, memoryBytes: number, host: Host | undefined): Record<string, unknown> {
+  const { logBytes, segmentBytes, reserveBytes } = node.storageSizes ?? {}
   return {
     'store.memoryBytes': memoryBytes,
     'storage.cacheBytes': defaultCacheBytes(memoryBytes),
     'storage.compression': node.compression(),
+    'storage.logBytes': logBytes ?? null,
+    'storage.segmentBytes': segmentBytes ?? null,
+    'storage.disk.reserve': reserveBytes === undefined ? null : formatBytes(reserveBytes),
     ...(host === undefined ? {} : { 'gateway.listen': null }),
     ...(host?.standalone === undefined ? {} : { 'transport.servers': [] }),
   }

@@ -5,8 +5,10 @@ import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import path from 'node:path'
 import { test } from 'node:test'
+import { parseBytes } from '../../src/config/index.ts'
 import { defaultMemoryBytes } from '../../src/config/memory-limit.ts'
 import { type FlotillaError, type OpenStoreOptions, openStore } from '../../src/index.ts'
+import { diskSpaceOf } from '../../src/storage/disk/disk-space.ts'
 import { defaultCacheBytes } from '../../src/storage/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { freePort } from '../../tools/dev/cluster/ports.ts'
@@ -184,6 +186,19 @@ test('a mounted gateway shows no listen address, and the memory engine no compre
   const response = await db.fetch(new Request('http://localhost/admin/config'))
   const shown = (await response.json()) as Record<string, { value: unknown }>
   assert.deepEqual([shown['gateway.listen']?.value, shown['storage.compression']?.value], [null, 'none'])
+  const sizes = ['logBytes', 'segmentBytes', 'disk.reserve'].map((name) => shown[`storage.${name}`]?.value)
+  assert.deepEqual(sizes, [2 ** 30, null, null])
+})
+
+test('config get prints the sizes that follow the disk', async () => {
+  const dir = path.join(root, 'sizes')
+  await using db = await openStore(dir, LOOPBACK)
+  const get = async (name: string) => parseBytes((await flotilla(db.address, 'config', 'get', `storage.${name}`)).value)
+  const { capacityBytes } = (await diskSpaceOf(dir)) ?? assert.fail()
+  const logBytes = Math.min(2 ** 30, Math.floor(capacityBytes / 20))
+  assert.equal(await get('logBytes'), logBytes)
+  assert.equal(await get('segmentBytes'), Math.floor(logBytes / 16))
+  assert.equal(await get('disk.reserve'), Math.min(2 ** 30, Math.round(capacityBytes / 10)))
 })
 
 test('config diff does not report the defaults that the store has chosen', async () => {

@@ -43,8 +43,8 @@ gateway:
   stores that start or join later. Setting \`null\` restores each process's startup value, or the
   [recorded value](../operations/scaling.md#placement-settings) of a placement setting.
 - \`flotilla config show --effective\` lists each setting's value, default and source. \`flotilla config history\` lists
-  changes and their authors. A running store shows the compression, memory budget and cache size that it has chosen as
-  their defaults.`
+  changes and their authors. A running store shows the defaults that it has chosen for the compression, memory budget,
+  cache size, log sizes and the reserve of the data disk.`
 
 export function settingsPage(): string {
   const all = [...SETTINGS.values()]
