@@ -31,8 +31,11 @@ const ROUND_MS_MAX = 500
 export const HOLD_MS_MAX = 200
 /** How much of a shard's round limit remains after a short round. */
 const LIMIT_DECAY = 0.9
-/** A limit is forgotten after this long without a round, because an orphan may have raised it. */
-const LIMIT_TTL_MS = 30_000
+/**
+ * A limit is forgotten after this long without a round, because an orphan may have raised it. A stale limit delays
+ * writers by 300 ms per orphan, whereas learning it again delays a request on a slow network by seconds.
+ */
+const LIMIT_TTL_MS = 600_000
 /** Rounds take an eighth of the time, as barriers do, because a transaction must miss those of all its shards. */
 const GAP_FACTOR = 7
 /** Keeps the keys free until the resubmitted requests have had their turn. */
@@ -69,7 +72,7 @@ export class LockPriority {
   readonly #stuck = new WeakMap<Replica, readonly KvHolder[]>()
   /**
    * The limit of a round against few holders, one of which may be the orphan of a dead coordinator. It follows twice the
-   * length of recent rounds, so that live holders on a slow network fit into it.
+   * length of recent rounds, so that live holders on a slow network fit into it. A failed round raises it to the maximum.
    */
   readonly #limits = new WeakMap<Replica, { readonly ms: number; readonly untilMs: number }>()
   #timer: Timer | undefined
@@ -146,7 +149,8 @@ export class LockPriority {
     let limitMs = limit !== undefined && nowMs < limit.untilMs ? limit.ms : HOLD_MS_MAX
     if (queue.startedMs !== undefined) {
       if (queue.waiters.some(({ isInRound }) => isInRound)) return
-      limitMs = Math.min(ROUND_MS_MAX, Math.max(HOLD_MS_MAX, LIMIT_DECAY * limitMs, 2 * (nowMs - queue.startedMs)))
+      const neededMs = nowMs < queue.rejectsUntilMs ? 2 * (nowMs - queue.startedMs) : ROUND_MS_MAX
+      limitMs = Math.min(ROUND_MS_MAX, Math.max(HOLD_MS_MAX, LIMIT_DECAY * limitMs, neededMs))
       this.#limits.set(replica, { ms: limitMs, untilMs: nowMs + LIMIT_TTL_MS })
       queue.rejectsUntilMs = nowMs + GRACE_MS
       queue.nextRoundMs = nowMs + GAP_FACTOR * (queue.rejectsUntilMs - queue.startedMs)

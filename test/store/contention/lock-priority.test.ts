@@ -268,7 +268,15 @@ test('a round rejects only the prepares that would block its request, and a stuc
   assert.equal(lasts('a', 300), true, 'the long round has raised the limit against few holders')
   for (let round = 0; round < 10; round++) lasts('b', 0)
   assert.equal(resubmitted, 11)
-  assert.deepEqual([lasts('c', 220), lasts('d', 220)], [false, true], 'short rounds lower it, and a failure raises it')
-  clock.advance(60_000)
-  assert.equal(lasts('e', 220), false, 'it expires')
+  assert.deepEqual([lasts('c', 220), lasts('d', 480)], [false, true], 'short rounds lower it, and a failure raises it')
+  lasts('e', 0)
+  assert.equal(lasts('f', 400), true, 'one short round lowers it only a little')
+  for (const id of ['g', 'h']) {
+    clock.advance(9 * 60_000)
+    assert.equal(lasts(id, 400), true, 'each round renews it')
+  }
+  clock.advance(10 * 60_000)
+  assert.equal(lasts('i', 220), false, 'it expires')
+  for (let round = 0; round < 10; round++) lasts('j', 0)
+  assert.deepEqual([lasts('k', 180), lasts('l', 340)], [true, true], 'it is twice the length of a successful round')
 })

@@ -30,6 +30,14 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     breaks: 'overlapping locks do not starve a request',
   },
   {
+    id: 'keep the limit of a priority round after it has failed',
+    area: 'transactions',
+    file: 'src/store/contention/lock-priority.ts',
+    before: '(nowMs - queue.startedMs) : ROUND_MS_MAX',
+    after: '(nowMs - queue.startedMs) : limitMs',
+    breaks: 'long locks do not starve a request',
+  },
+  {
     id: 'reject an overdue prepare in a round',
     area: 'transactions',
     file: 'src/store/contention/contention-manager.ts',
