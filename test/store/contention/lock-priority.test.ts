@@ -269,6 +269,7 @@ test('a round rejects only the prepares that would block its request, and a stuc
   for (let round = 0; round < 10; round++) lasts('b', 0)
   assert.equal(resubmitted, 11)
   assert.deepEqual([lasts('c', 220), lasts('d', 480)], [false, true], 'short rounds lower it, and a failure raises it')
+  assert.equal(lasts('m', 520), false, 'it never exceeds the maximum')
   lasts('e', 0)
   assert.equal(lasts('f', 400), true, 'one short round lowers it only a little')
   for (const id of ['g', 'h']) {
@@ -277,6 +278,10 @@ test('a round rejects only the prepares that would block its request, and a stuc
   }
   clock.advance(10 * 60_000)
   assert.equal(lasts('i', 220), false, 'it expires')
-  for (let round = 0; round < 10; round++) lasts('j', 0)
-  assert.deepEqual([lasts('k', 180), lasts('l', 340)], [true, true], 'it is twice the length of a successful round')
+  const lastsAfter180Ms = (ms: number): boolean => {
+    clock.advance(10 * 60_000)
+    lasts('j', 180)
+    return lasts('k', ms)
+  }
+  assert.deepEqual([340, 380].map(lastsAfter180Ms), [true, false], 'it is twice the length of a successful round')
 })
