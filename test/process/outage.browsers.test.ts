@@ -57,6 +57,9 @@ const SHARDS = 4
 const ALL = Array.from({ length: SHARDS + 1 }, (_, i) => i + 1)
 /** Allows for elections and size estimates on a busy machine. */
 const PATIENCE_MS = 60_000
+const VALUE = 'x'.repeat(1_000)
+/** The prefix of a key in the engine, and the header of a record. */
+const RECORD_BYTES = 1 + 8
 
 let cluster: ProcessCluster
 /** The total over all shards before the outage. */
@@ -65,18 +68,18 @@ let whole: { readonly bytes: number; readonly keys: number }
 before(async () => {
   cluster = await ProcessCluster.create({ broker: ANY_BROKER, shards: SHARDS })
   await cluster.startAll()
-  for (const key of await cluster.keysPerShard(20))
-    await cluster.http('s1', { method: 'PUT', path: `/kv/${key}`, body: 'x'.repeat(1_000) })
-  // Followers estimate for themselves.
-  whole = await poll('every store knows the size of every shard', PATIENCE_MS, async () => {
+  const keys = await cluster.keysPerShard(20)
+  for (const key of keys) await cluster.http('s1', { method: 'PUT', path: `/kv/${key}`, body: VALUE })
+  whole = { bytes: sum(keys, (key) => RECORD_BYTES + key.length + VALUE.length), keys: SHARDS * 20 }
+  // Followers estimate for themselves, and no estimate is exact before the first flush.
+  await poll('every store knows the size of every shard', PATIENCE_MS, async () => {
     const shards = await figures<Shard>('shards')
     for (const id of cluster.ids) {
       for (const shard of shards)
         assert.equal(await cluster.metric(id, `flotilla_shard_size_bytes{group="${shard.id}"}`), shard.bytes)
     }
-    const sums = { bytes: sum(shards, ({ bytes }) => bytes), keys: sum(shards, ({ keys }) => keys) }
-    assert.equal(sums.keys, SHARDS * 20)
-    return sums
+    assert.deepEqual({ bytes: sum(shards, ({ bytes }) => bytes), keys: sum(shards, ({ keys }) => keys) }, whole)
+    return true
   })
 })
 after(async () => {
