@@ -14,7 +14,7 @@ export const DEFAULTS = {
     heartbeatTicks: 2,
     preVote: true,
     checkQuorum: true,
-    reads: 'lease',
+    reads: 'readIndex',
     maxInflight: 256,
     maxMessageBytes: 256 * KiB,
     compactEntries: 10_000,

@@ -253,8 +253,8 @@ const raft = z.strictObject({
     default: DEFAULTS.raft.checkQuorum,
   }),
   reads: setting(
-    choice('lease', 'readIndex'),
-    'how a leader confirms its leadership for a read: `lease` relies on store-liveness support from a quorum, and `readIndex` contacts a quorum each time',
+    choice('readIndex', 'lease'),
+    'how a leader confirms its leadership for a read: `readIndex` contacts a quorum. `lease` saves that round trip, but can return stale data after a machine is paused together with its clocks',
     { default: DEFAULTS.raft.reads },
   ),
   maxInflight: setting(whole(1, 65_536), 'maximum unacknowledged AppendEntries messages per follower', {

@@ -20,7 +20,7 @@ export class Progress {
   nextIndex: number
   state: ProgressState = 'probe'
   isLearner = false
-  /** Group-wide sequence number of the peer's last response. The highest number marks the most recent responder. */
+  /** Group-wide sequence number of the peer's last response. It changes whenever the peer responds. */
   heardOrder = 0
   /** Whether the peer has responded since the last quorum check. */
   recentlyActive = true

@@ -121,18 +121,17 @@ export function broadcastHeartbeat(core: RaftCore): void {
 }
 
 /**
- * Sends one heartbeat round for all new reads. With batching, it goes only to as many voters as a quorum requires. If
- * one does not respond, the next periodic heartbeat carries the same id to all peers.
+ * Sends one heartbeat round for all new reads. It goes to every voter, so that a failed or distant one delays no read.
+ * If it is lost, the next periodic heartbeat carries the same id.
  */
 export function flushReadRound(core: RaftCore): void {
   if (!core.reads.isRoundDue) return
   core.reads.isRoundDue = false
-  const fewest = core.options.batchAppends ? core.tracker.fewestForQuorum(core.id) : undefined
   const { ids, all } = core.tracker
   for (let i = 0; i < ids.length; i++) {
     const progress = all[i] as Progress
     const peer = ids[i] as ReplicaId
-    if (peer === core.id || progress.isLearner || fewest?.includes(peer) === false) continue
+    if (peer === core.id || progress.isLearner) continue
     sendHeartbeat(core, peer, progress, core.reads.newestPendingId)
   }
 }

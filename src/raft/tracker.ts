@@ -100,20 +100,6 @@ export class Tracker {
     return majorityIndex(scratch)
   }
 
-  /**
-   * Returns the smallest set of voters that forms a quorum with `self`. Prefers the most recent responders, so that a
-   * failed voter soon drops out. Returns undefined in a joint configuration or if `self` is not a voter.
-   */
-  fewestForQuorum(self: ReplicaId): readonly ReplicaId[] | undefined {
-    const { voters, votersOutgoing } = this.#membership
-    if (votersOutgoing.length > 0 || !voters.includes(self)) return undefined
-    const others = voters.filter((id) => id !== self)
-    const sequenceOf = (id: ReplicaId): number => this.#byId.get(id)?.heardOrder ?? 0
-    others.sort((left, right) => sequenceOf(right) - sequenceOf(left))
-    others.length = Math.floor(voters.length / 2)
-    return others
-  }
-
   /** Whether the two replicas form a quorum; in a joint configuration, of both voter sets. */
   isQuorumOf(left: ReplicaId, right: ReplicaId): boolean {
     const { voters, votersOutgoing } = this.#membership

@@ -41,7 +41,7 @@ test('the defaults match the documentation', () => {
       heartbeatTicks: 2,
       preVote: true,
       checkQuorum: true,
-      reads: 'lease',
+      reads: 'readIndex',
       maxInflight: 256,
       maxMessageBytes: 256 * 1024,
       compactEntries: 10_000,

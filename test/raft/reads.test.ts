@@ -114,35 +114,23 @@ test('a lost round is repeated by the next heartbeats', () => {
   assert.ok(ofType(node.drain(), 'Heartbeat').every((message) => message.readId === 0))
 })
 
-test('a batched round goes to a minimal quorum of recent responders, and the periodic heartbeat goes to all', () => {
+test('a batched round goes to all voters, and the periodic heartbeat repeats it', () => {
   const node = new TestNode({ options: { batchAppends: true } }).lead(2, 3)
   node.step(heartbeatReply(3, 1, 1, 0))
   const readId = askedId(node)
-  const asked = ofType(node.drain(), 'Heartbeat')
-  assert.deepEqual(
-    asked.map((message) => [message.to, message.readId]),
-    [[3, readId]],
-  )
-  // The chosen voter does not respond, so the next heartbeat carries the read id to all peers.
+  const sent = (): number[][] => ofType(node.drain(), 'Heartbeat').map((message) => [message.to, message.readId])
+  const round = [
+    [2, readId],
+    [3, readId],
+  ]
+  assert.deepEqual(sent(), round)
   node.tick(1)
-  const again = ofType(node.drain(), 'Heartbeat')
-  assert.deepEqual(
-    again.map((message) => [message.to, message.readId]),
-    [
-      [2, readId],
-      [3, readId],
-    ],
-  )
+  assert.deepEqual(sent(), round)
   node.step(heartbeatReply(2, 1, 1, readId))
   node.drain()
   assert.deepEqual(
     node.reads.map((read) => read.readId),
     [readId],
-  )
-  const next = askedId(node)
-  assert.deepEqual(
-    ofType(node.drain(), 'Heartbeat').map((message) => [message.to, message.readId]),
-    [[2, next]],
   )
 })
 

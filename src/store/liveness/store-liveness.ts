@@ -9,8 +9,8 @@
  * 2. A leader asks each follower to *fortify* it: not to campaign or vote while the follower's store supports the
  *    leader's. An interruption starts a new support epoch, which voids the fortification. Followers that do not fortify
  *    receive ordinary heartbeats.
- * 3. While a quorum's support lasts, no other replica can be elected. The leader then holds a *lease*, and serves reads
- *    without a ReadIndex round (`leasedReadIndex`).
+ * 3. While a quorum's support lasts, no other replica can be elected. The leader then holds a *lease*. With
+ *    `raft.reads: lease`, it serves reads without a ReadIndex round (`leasedReadIndex`).
  * 4. Once a quorum fortifies the leader, and all followers on reachable stores do so and are up to date, the group
  *    *quiesces*: it gets no ticks until its next message or request.
  * 5. When support expires, the followers of that store's leaders campaign, two ticks apart by rank and paced by
@@ -25,6 +25,7 @@
  *   unapplied log has no membership change: another leader could have been added only through that log.
  * - The 500 ms are not configurable, so stores with different settings or releases agree on them.
  * - A suspension of the machine, as shown by the wall clock, counts against the support that the store relies on.
+ *   A pause that stops the wall clock too goes unnoticed, which is why reads do not use leases by default.
  *
  * The simulator checks every lease after every event. Failures and slow peers:
  *
@@ -90,6 +91,7 @@ const GROUPS_MAX = 2_000
 const TICKS_PER_RANK = 2
 const NO_REPLICAS: readonly ReplicaId[] = []
 const FRAMES: SupportItem = { kind: 'frames', framesPerMessage: 2 }
+const noSupport = (): boolean => false
 
 export class StoreLiveness {
   readonly presence = new PeerPresence()
@@ -501,9 +503,12 @@ export class StoreLiveness {
 
   // Lease reads
 
-  /** Returns the read index if a quorum supports this leader now, or undefined if a ReadIndex round is required. */
+  /**
+   * Returns the read index, or undefined if a ReadIndex round is required. A sole voter never needs one, because its
+   * leadership depends on no promise and no clock.
+   */
   leasedReadIndex(replica: Replica): number | undefined {
-    return this.#options.isLeasing ? this.#supportedReadIndex(replica) : undefined
+    return this.#options.isLeasing ? this.#supportedReadIndex(replica) : replica.raft.supportedReadIndex(noSupport)
   }
 
   /** Whether a quorum supports this leader at this moment, so that no other replica can lead. */

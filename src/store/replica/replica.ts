@@ -47,8 +47,8 @@ export interface RaftSettings {
   readonly maxUncommittedBytes: number
   /** Undefined unless it is configured. Unlike the default, a configured limit also applies to absent members. */
   readonly compactEntries: number | undefined
-  /** With `readIndex`, leaders confirm reads with a quorum instead of relying on their lease. */
-  readonly reads?: 'lease' | 'readIndex'
+  /** With `lease`, leaders rely on their clocks instead of confirming each read with a quorum. */
+  readonly reads: 'lease' | 'readIndex'
 }
 
 export const RAFT_SETTINGS_DEFAULT: RaftSettings = {

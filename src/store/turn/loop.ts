@@ -208,7 +208,7 @@ export class Loop {
       suspendAwareClock,
       electionMs: options.raft.electionTicks * options.raft.tickMs,
       tickMs: options.raft.tickMs,
-      isLeasing: options.raft.reads !== 'readIndex',
+      isLeasing: options.raft.reads === 'lease',
       wake,
       isolateFault: (replica, error) => this.isolateFault(replica, error),
       isLogStalled: () => this.#isLogStalled,

@@ -63,8 +63,8 @@ test('a failed placement leader transfer does not suspend cluster time', async (
   })
 })
 
-test('cluster time works without lease reads', async () => {
-  await TestCluster.with({ raft: { reads: 'readIndex' } }, async (cluster) => {
+test('cluster time works with lease reads', async () => {
+  await TestCluster.with({ raft: { reads: 'lease' } }, async (cluster) => {
     await poll('every store knows the time', WAIT_MS, () =>
       cluster.runningStores().every(({ time }) => time.low() !== undefined),
     )

@@ -54,8 +54,8 @@ test('a group quiesces again after a member moves to a store that shared no grou
   })
 })
 
-test('a supported leader serves reads without sending messages', async () => {
-  await TestCluster.with({ shards: 1, placement: { schedulers: [] } }, async (cluster) => {
+test('with lease reads, a supported leader serves reads without sending messages', async () => {
+  await TestCluster.with({ shards: 1, raft: { reads: 'lease' }, placement: { schedulers: [] } }, async (cluster) => {
     await cluster.client.put('key', 'value')
     await untilAllRest(cluster)
     const stores = cluster.runningStores()

@@ -37,7 +37,8 @@ function story(name: string, play: (stage: Stage) => Promise<boolean>, stores = 
     for (let seed = 1; seed <= SEEDS_MAX && reached < REACHED; seed++) {
       const plan = { ...planFaults(seed, []), driftPerMillionMax: DRIFT_PER_MILLION }
       const drawn = drawWorld(seed, { stores, shards: 1, clients: 1 })
-      const cluster = { ...drawn.cluster, bootstrap: { ...drawn.cluster.bootstrap, replicas: stores } }
+      const raft = { ...drawn.cluster.raft, reads: 'lease' } as const
+      const cluster = { ...drawn.cluster, raft, bootstrap: { ...drawn.cluster.bootstrap, replicas: stores } }
       const world = new World({ ...drawn, cluster }, plan, undefined)
       await playWorld(world, async () => {
         for (const store of world.stores) store.start()
