@@ -60,7 +60,7 @@ function nginxLines(directory: string, port: number, gatewayPort: number, direct
     // Two upstreams make nginx repeat failed requests.
     `upstream gateways { ${`server 127.0.0.1:${gatewayPort} max_fails=0; `.repeat(2)}}`,
     ...directives,
-    `server { listen 127.0.0.1:${port}; location / { proxy_pass http://gateways; }`,
+    `server { listen 127.0.0.1:${port}; location / { proxy_pass http://gateways; proxy_set_header Host $http_host; }`,
     // No file exists here.
     `location /static/ { root ${directory}; } }`,
     '}',
@@ -80,6 +80,7 @@ function apacheLines(directory: string, port: number, gatewayPort: number): stri
     // Without these it does not run as root.
     ...(process.getuid?.() === 0 ? ['User www-data', 'Group www-data'] : []),
     'SetOutputFilter DEFLATE',
+    'ProxyPreserveHost On',
     `ProxyPass / http://127.0.0.1:${gatewayPort}/ nocanon`,
   ]
 }

@@ -25,10 +25,11 @@ export class MountedAdapter implements ConnectionAdapter {
     // Hono's Node server presents a consumed Node stream as an empty body, unless the platform has kept it as `rawBody`.
     const { readableDidRead, rawBody } = Object(Object(bindings).incoming)
     this.#isConsumed = readableDidRead === true && !(rawBody instanceof Buffer)
-    const { pathname, search } = new URL(request.url)
+    const { host, pathname, search } = new URL(request.url)
     this.method = request.method
     this.url = pathname + search
-    this.headers = Object.fromEntries(request.headers)
+    // HTTP/2 has no Host header.
+    this.headers = { host, ...Object.fromEntries(request.headers) }
     this.hasBody = request.method !== 'GET' && request.method !== 'HEAD'
     this.#request = request
   }

@@ -34,16 +34,27 @@ export function cors(origins: readonly string[]): (exchange: Exchange) => boolea
   }
 }
 
-/** Browsers send text POSTs from any origin without a preflight. */
-export function rejectCrossSite({ requestHeaders, isMounted }: Exchange, origins: readonly string[]): void {
-  if (requestHeaders['sec-fetch-site'] !== 'cross-site' || isAllowed(requestHeaders.origin, origins)) return
+/** Browsers send forms and text POSTs from any origin without a preflight. */
+export function rejectCrossSite({ requestHeaders: headers, isMounted }: Exchange, origins: readonly string[]): void {
+  if (!isForeign(headers) || isAllowed(headers.origin, origins)) return
   // These types require a preflight, which the application's own CORS middleware has approved.
-  if (isMounted && /^application\/(json|vnd\.msgpack)$/.test(requestHeaders['content-type'] ?? '')) return
+  if (isMounted && /^application\/(json|vnd\.msgpack)(;|$)/.test(headers['content-type'] ?? '')) return
   throw rejection(
     'PERMISSION_DENIED',
     'cross-origin requests from this origin are not allowed',
-    'Add the origin to gateway.cors.origins.',
+    'Add the origin to gateway.cors.origins. A proxy must pass the Host header unchanged, including its port.',
   )
+}
+
+/** Browsers send `Sec-Fetch-Site` only to HTTPS and to the usual names of loopback, but `Origin` with every POST. */
+function isForeign({ 'sec-fetch-site': site, origin, host, authorization }: Exchange['requestHeaders']): boolean {
+  // A page needs a preflight to send a token. Browsers add the credentials of other schemes, such as Basic, themselves.
+  if (authorization !== undefined && /^Bearer /i.test(authorization)) return site === 'cross-site'
+  if (site !== undefined) return site !== 'same-origin' && site !== 'none'
+  if (origin === undefined) return false
+  // The page's scheme supplies the default port, because a proxy may have terminated TLS.
+  const page = URL.parse(origin)
+  return page === null || URL.parse(`${page.protocol}//${host ?? ''}`)?.origin !== origin
 }
 
 /**
