@@ -41,7 +41,7 @@ import { followCluster, gatewaySettings, reloadGateway } from './gateway-setting
 import { natsConnection } from './nats-connection.ts'
 import { keepHeapHeadroom, scheduleAsBatch } from './process-tuning.ts'
 import { SettingsReader } from './settings-reader.ts'
-import type { RunningNode } from './start-node.ts'
+import type { Reload, RunningNode } from './start-node.ts'
 
 const OUTNUMBERED = {
   code: 'outnumbered',
@@ -67,9 +67,13 @@ interface Connection {
 
 /**
  * Starts a storeless gateway. Store settings in `given` are ignored, and no data directory is opened. It starts even if
- * no broker or store is reachable, and reports that through `notReady`. See `startNode` for `sources`.
+ * no broker or store is reachable, and reports that through `notReady`. See `startNode` for the parameters.
  */
-export async function startGatewayProcess(given: Config, sources: Sources = new Map()): Promise<RunningNode> {
+export async function startGatewayProcess(
+  given: Config,
+  sources: Sources = new Map(),
+  onListening?: (reload: Reload) => void,
+): Promise<RunningNode> {
   // Used in logs, events and traces. It is not a valid store id, so it cannot collide with one.
   const id = `gateway@${hostname()}:${given.gateway.listen.port}`
   const config: Config = { ...given, store: { ...given.store, id } }
@@ -113,6 +117,7 @@ export async function startGatewayProcess(given: Config, sources: Sources = new 
       notReady,
       feeds: () => feeds?.describe() ?? [],
     })
+    onListening?.((changed) => reloadGateway(gateway, config, changed, events))
     feeds = await startFeeds(config, natsConnection(config, telemetry.logger), router, telemetry.logger)
     readiness = new ReadinessEvents(events, clock, notReady)
     events.emit({ type: 'node_started', data: { address: gateway.address, version: VERSION } })
@@ -121,7 +126,6 @@ export async function startGatewayProcess(given: Config, sources: Sources = new 
       // A storeless gateway has no fatal errors.
       failed: new Promise(() => {}),
       notReady,
-      reload: (changed) => reloadGateway(gateway, config, changed, events),
       async stop() {
         events.emit({ type: 'node_stopping' })
         readiness?.stop()

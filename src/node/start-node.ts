@@ -49,6 +49,9 @@ import { closeProcessServices, type Host, openProcessServices, type ProcessServi
 import { SettingsReader } from './settings-reader.ts'
 import { requireSnapshotWorkers } from './snapshot-workers.ts'
 
+/** Reloads tokens and certificates. On failure, changes nothing and returns the reason. */
+export type Reload = (changed: Config) => string | undefined
+
 /** A started store or storeless gateway. */
 export interface RunningNode {
   /** The gateway's listen address. */
@@ -56,8 +59,6 @@ export interface RunningNode {
   /** Resolves on a fatal error. */
   readonly failed: Promise<Error>
   notReady(): string[]
-  /** Reloads tokens and certificates. On failure, changes nothing and returns the reason. */
-  reload(config: Config): string | undefined
   /** Stops gracefully: transfers leadership, finishes pending requests and flushes. */
   stop(): Promise<void>
 }
@@ -90,12 +91,13 @@ interface StoreParts {
 
 /**
  * `sources` gives the origin of each setting for `GET /admin/config`. Missing entries are shown as defaults. `host` is
- * set if the store runs inside an application.
+ * set if the store runs inside an application. `onListening` is called before the gateway reads its first request.
  */
 export async function startNode(
   given: Config,
   sources: ReadonlyMap<string, SettingSource> = new Map(),
   host?: Host,
+  onListening?: (reload: Reload) => void,
 ): Promise<RunningStoreNode> {
   const config = withDirectoryEngine(given, sources)
   const listens = host === undefined || sources.get('gateway.listen') !== 'default'
@@ -149,6 +151,7 @@ export async function startNode(
     const parts: StoreParts = { ...built, isStopping: false }
     const { calls, gateway: started } = await openGateway(parts, gatewayOptions)
     gateway = started
+    onListening?.((changed) => reloadGateway(started, config, changed, events))
     feeds = await startFeeds(config, natsConnection(config, services.logger), opened.router, services.logger)
     events.emit({ type: 'node_started', data: { address: gateway.address, version: VERSION } })
     return runningStoreNode(parts, gateway, calls, feeds)
@@ -169,7 +172,7 @@ export async function startNode(
 }
 
 function runningStoreNode(parts: StoreParts, gateway: Gateway, calls: EmbeddedCalls, feeds: Feeds): RunningStoreNode {
-  const { config, services, node, window } = parts
+  const { services, node, window } = parts
   return {
     node,
     services,
@@ -180,7 +183,6 @@ function runningStoreNode(parts: StoreParts, gateway: Gateway, calls: EmbeddedCa
     address: gateway.address,
     failed: node.failed,
     notReady: node.notReady,
-    reload: (changed) => reloadGateway(gateway, config, changed, services.events),
     stop: () => stopStore(parts, gateway, feeds),
   }
 }

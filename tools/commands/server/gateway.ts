@@ -25,9 +25,9 @@ export function addGateway(parent: Command, registry: Registry): void {
   serveWith(command, registry, {
     command: 'gateway',
     noun: 'gateway',
-    async start({ config, sources }) {
+    async start({ config, sources }, onListening) {
       const { startGatewayProcess } = await import('../../../src/node/index.ts')
-      return await startGatewayProcess(config, sources)
+      return await startGatewayProcess(config, sources, onListening)
     },
   })
 }

@@ -4,16 +4,17 @@
  */
 import type { Command } from 'commander'
 import { AssertionFailure, sleep } from '../../../src/base/index.ts'
-import type { Config, LoadResult } from '../../../src/config/index.ts'
-import type { RunningNode } from '../../../src/node/index.ts'
+import type { Config, LoadOptions, LoadResult } from '../../../src/config/index.ts'
+import type { Reload, RunningNode } from '../../../src/node/index.ts'
 import { configurationError } from '../../cli/configuration-error.ts'
-import { CliError, type Context, EXIT, type Signal, UsageError, write } from '../../cli/index.ts'
+import { CliError, type Context, EXIT, type Signal, UsageError } from '../../cli/index.ts'
 import type { Registry } from '../registry.ts'
 
 export interface ServerKind {
   readonly command: 'start' | 'gateway'
   readonly noun: 'store' | 'gateway'
-  start(loaded: Loaded): Promise<RunningNode>
+  /** Calls `onListening` before the gateway reads its first request. */
+  start(loaded: Loaded, onListening: (reload: Reload) => void): Promise<RunningNode>
 }
 
 /** Graceful shutdown timeout. After it, the process exits and the next start performs crash recovery. */
@@ -43,15 +44,16 @@ export function serveWith(command: Command, registry: Registry, served: ServerKi
 
 async function serve(served: ServerKind, flags: Flags, context: Context): Promise<number> {
   context.outliveReaders()
-  const loaded = await effectiveConfig(served, flags, context)
   const signals = listen(context)
   const stopRequested = signals.stop
-  const starting = served.start(loaded)
+  const { loadConfig } = await import('../../../src/config/index.ts')
+  const load = (): Loaded => effectiveConfig(loadConfig, served, flags, context)
+  const loaded = load()
+  const starting = served.start(loaded, (apply) => signals.onReload(() => reload(apply, load, context)))
   const early = await Promise.race([starting.then(() => undefined, startError(served, loaded.config)), stopRequested])
   // A signal arrived during startup. No request has been acknowledged, so no graceful shutdown is needed.
   if (early !== undefined) return EXIT.ok
   const node = await starting
-  signals.onReload = () => reload(node, served, flags, context)
   const failure = await Promise.race([node.failed, stopRequested.then(() => undefined)])
   if (failure !== undefined) throw new CliError(EXIT.failed, codeOf(failure), failure.message, ['flotilla status'])
   const isInTime = await Promise.race([node.stop().then(() => true), sleep(context.clock, STOP_MS_MAX)])
@@ -63,8 +65,12 @@ async function serve(served: ServerKind, flags: Flags, context: Context): Promis
   )
 }
 
-async function effectiveConfig({ command, noun }: ServerKind, flags: Flags, context: Context): Promise<Loaded> {
-  const { loadConfig } = await import('../../../src/config/index.ts')
+function effectiveConfig(
+  loadConfig: (options: LoadOptions) => LoadResult,
+  { command, noun }: ServerKind,
+  flags: Flags,
+  context: Context,
+): Loaded {
   const settings = Object.fromEntries(flags.set.map(parseSetting))
   const isSilent = !Object.keys(context.env).some((name) => /^FLOTILLA_.*__/.test(name))
   if (flags.config === undefined && flags.set.length === 0 && isSilent) {
@@ -77,7 +83,7 @@ async function effectiveConfig({ command, noun }: ServerKind, flags: Flags, cont
     isWithoutStore: noun === 'gateway',
   })
   if (!loaded.ok) throw configurationError(loaded.errors)
-  for (const warning of loaded.warnings) await write(context.stderr, `warning: ${warning}\n`)
+  for (const warning of loaded.warnings) context.stderr.write(`warning: ${warning}\n`)
   return loaded
 }
 
@@ -90,24 +96,31 @@ function parseSetting(word: string): [string, string] {
 interface Signals {
   /** Resolves on the first stop signal. A second SIGINT exits immediately. */
   readonly stop: Promise<Signal>
-  /** Called on SIGHUP. */
-  onReload: () => Promise<void>
+  /** Sets the handler of SIGHUP, and calls it at once if that signal has already arrived. */
+  onReload(handler: () => void): void
 }
 
 function listen(context: Context): Signals {
   let isStopping = false
+  let isReloadPending = false
+  let reloadNow = (): void => {
+    isReloadPending = true
+  }
   let requestStop: (signal: Signal) => void
   const signals: Signals = {
     stop: new Promise((resolve) => {
       requestStop = resolve
     }),
-    onReload: async () => {},
+    onReload(handler) {
+      reloadNow = handler
+      if (isReloadPending) handler()
+    },
   }
   // On a terminal, SIGHUP means that the terminal was closed, so it stops the process instead of reloading.
   const isForDaemon = (context.stdin as { readonly isTTY?: boolean }).isTTY !== true
   context.onSignal((signal) => {
     if (signal === 'SIGHUP' && isForDaemon && !isStopping) {
-      void signals.onReload()
+      reloadNow()
       return
     }
     if (isStopping && signal === 'SIGINT') context.exit(EXIT.interrupted)
@@ -117,15 +130,19 @@ function listen(context: Context): Signals {
   return signals
 }
 
-/** If the new configuration is invalid, reports the error and keeps running with the current one. */
-async function reload(node: RunningNode, served: ServerKind, flags: Flags, context: Context): Promise<void> {
+/**
+ * If the new configuration is invalid, reports the error and keeps running with the current one. It is synchronous, so
+ * that a gateway that has just started serves no request with outdated tokens.
+ */
+function reload(apply: Reload, load: () => Loaded, context: Context): void {
+  let refused: string | undefined
   try {
-    const refused = node.reload((await effectiveConfig(served, flags, context)).config)
-    if (refused !== undefined) await write(context.stderr, `error: the configuration was not reloaded: ${refused}\n`)
+    refused = apply(load().config)
   } catch (error) {
     if (!(error instanceof CliError)) throw error
-    await write(context.stderr, `error: the configuration was not reloaded: ${error.message}\n`)
+    refused = error.message
   }
+  if (refused !== undefined) context.stderr.write(`error: the configuration was not reloaded: ${refused}\n`)
 }
 
 /** Converts startup failures to CLI errors, and rethrows programmer errors. */

@@ -22,10 +22,10 @@ export function addStart(parent: Command, registry: Registry): void {
   serveWith(command, registry, {
     command: 'start',
     noun: 'store',
-    async start({ config, sources }) {
+    async start({ config, sources }, onListening) {
       const { IdentityError, startNode } = await import('../../../src/node/index.ts')
       try {
-        return await startNode(config, sources)
+        return await startNode(config, sources, undefined, onListening)
       } catch (error) {
         if (error instanceof IdentityError && error.code === 'STORE_LOCKED') await reportDuplicateStore()
         throw error
