@@ -60,6 +60,7 @@ export {
 } from './events.ts'
 export { FIGURE_NAMES, FIGURES, type FigureDefinition, type FigureName, type FigureUnit } from './figures.ts'
 export { fileFailure, fileFailureCode } from './file-failure.ts'
+export { PRIVATE_DIRECTORY, PRIVATE_FILE } from './file-modes.ts'
 export { assertFlowLimits, FLOW, isBulk, type TrafficClass, trafficClassOf } from './flow-control.ts'
 export { fnv1a } from './fnv.ts'
 export { Histogram, quantileOf, SECONDS_BOUNDS } from './histogram.ts'

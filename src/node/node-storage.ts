@@ -1,6 +1,6 @@
 /** Opens a store's storage, either a data directory or memory. */
 
-import { existsSync, statSync } from 'node:fs'
+import { existsSync, lstatSync, realpathSync, statSync } from 'node:fs'
 import path from 'node:path'
 import type { Clock, Logger, Random } from '../base/index.ts'
 import { invalidArgument } from '../client/index.ts'
@@ -18,6 +18,7 @@ import {
   diskSpaceOf,
   ENGINE_DIRECTORIES,
   engineOfDirectory,
+  excludeOthers,
   FileRecord,
   type FormatMark,
   flushBytesFor,
@@ -68,6 +69,8 @@ export interface StorageOptions {
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
+  /** Replaces the logger for a warning that must be seen even without one. */
+  readonly warn?: (message: string) => void
 }
 
 /** The sizes in force whose defaults follow the disk. In-memory storage has neither segments nor a reserve. */
@@ -111,6 +114,21 @@ export interface NodeStorage {
   release(): Promise<void>
 }
 
+/** The log may be a link to another disk, which the data directory does not protect. */
+function protectDirectories(dir: string, { logDir, logger, warn }: StorageOptions): void {
+  const log = path.join(dir, LOG_DIRECTORY)
+  const isLinked = existsSync(log) && lstatSync(log).isSymbolicLink()
+  // A mount point often belongs to root. It may stay accessible, because the log inside it is protected too.
+  if (logDir !== undefined) excludeOthers(logDir)
+  for (const directory of isLinked ? [dir, realpathSync(log)] : [dir]) {
+    const reason = excludeOthers(directory)
+    if (reason === undefined) continue
+    const message = `other users can read the data in ${directory} (${reason}); run chmod o-rwx on it as its owner, or use a new subdirectory`
+    if (warn === undefined) logger.log('warn', message)
+    else warn(message)
+  }
+}
+
 export async function openStorage(options: StorageOptions): Promise<NodeStorage> {
   const { id, clusterId, random, logger } = options
   if (options.dir === undefined || options.engine === 'memory') {
@@ -141,6 +159,7 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
     await directory.release()
     throw error
   })
+  protectDirectories(dir, options)
   const unlock = (): Promise<void> => runAll([() => logLock?.release(), () => directory.release()])
   const compression = await TableCompression.open(directory, setting).catch(async (error: unknown) => {
     await unlock()

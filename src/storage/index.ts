@@ -93,6 +93,7 @@ export type { File, FileSystem } from './file-system.ts'
 export {
   DiskFiles,
   ENGINE_FILE,
+  excludeOthers,
   type FaultyOperation,
   MemoryFiles,
   type MemoryFilesOptions,

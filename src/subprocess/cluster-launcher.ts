@@ -98,10 +98,10 @@ export class ClusterLauncher<Process extends ServerProcess> {
 
   /** Returns the path of the file. */
   writeConfig(name: string, sections = this.sections(name)): string {
-    mkdirSync(this.#options.root, { recursive: true })
+    mkdirSync(this.#options.root, { recursive: true, mode: 0o700 })
     const file = path.resolve(this.#options.root, `${name}.yaml`)
     // JSON is YAML.
-    writeFileSync(file, JSON.stringify(sections))
+    writeFileSync(file, JSON.stringify(sections), { mode: 0o600 })
     return file
   }
 }

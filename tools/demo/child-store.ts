@@ -11,6 +11,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import path from 'node:path'
+import { PRIVATE_FILE } from '../../src/base/index.ts'
 import { formatSettings } from '../../src/config/index.ts'
 import { makeDirectory } from '../../src/storage/index.ts'
 import { Subprocess } from '../../src/subprocess/index.ts'
@@ -82,7 +83,7 @@ export class LogFile {
   }
 
   #open(): WriteStream {
-    const stream = createWriteStream(this.#path, { fd: openSync(this.#path, 'a') })
+    const stream = createWriteStream(this.#path, { fd: openSync(this.#path, 'a', PRIVATE_FILE) })
     stream.on('error', this.#onError)
     return stream
   }
@@ -121,7 +122,7 @@ export class ChildStore {
     this.logFile = path.join(this.directory, 'flotilla.log')
     makeDirectory(path.resolve(this.directory))
     this.#formerConfig = existsSync(this.configFile) ? readFileSync(this.configFile, 'utf8') : undefined
-    writeFileSync(this.configFile, configurationOf(options, path.resolve(this.directory)))
+    writeFileSync(this.configFile, configurationOf(options, path.resolve(this.directory)), { mode: PRIVATE_FILE })
     this.#log = new LogFile(this.logFile, (error) => onLine(`the log file cannot be written: ${error.message}`))
     this.#process = new Subprocess([...program, 'start', '-c', this.configFile], {
       env: { ...STORE_ENVIRONMENT, ...withoutSettings(options.env), NO_COLOR: '1' },

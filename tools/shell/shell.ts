@@ -3,11 +3,13 @@
  * Piped input is handled in the same way, without a prompt or history.
  */
 import { createWriteStream } from 'node:fs'
-import { chmod, readFile, writeFile } from 'node:fs/promises'
+import { readFile } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import path from 'node:path'
 import { createInterface, type Interface } from 'node:readline'
 import { Writable } from 'node:stream'
+import { PRIVATE_FILE } from '../../src/base/index.ts'
+import { makePrivate, writePrivateFile } from '../../src/storage/files/index.ts'
 import { CliError, type Context, EXIT, formatTable, printable, type Signal, wrapFor, write } from '../cli/index.ts'
 import type { CommandNode } from '../completion/index.ts'
 import { type Dialect, expandAlias, isKnown, suggestionInput } from './dialect.ts'
@@ -91,8 +93,7 @@ export async function writeHistory(file: string | undefined, history: readonly s
   if (file === undefined) return
   const lines = history.slice(0, HISTORY_LINES_MAX).filter((line) => !/--token\b/.test(line))
   try {
-    await writeFile(file, `${[...lines].reverse().join('\n')}\n`, { mode: 0o600 })
-    await chmod(file, 0o600)
+    await writePrivateFile(file, `${[...lines].reverse().join('\n')}\n`)
   } catch (error) {
     if (!(error instanceof Error && 'code' in error)) throw error
   }
@@ -250,7 +251,8 @@ class Shell {
   /** Runs one command. If it is interrupted, the shell stops waiting for it and discards its further output. */
   async #run(words: readonly string[], file: string | undefined): Promise<number> {
     const { context, globalWords, runProgram } = this.#options
-    const target = file === undefined ? context.stdout : createWriteStream(file)
+    const target =
+      file === undefined ? context.stdout : createWriteStream(file, { mode: PRIVATE_FILE }).once('open', makePrivate)
     const stdout = gateBefore(target)
     const stderr = gateBefore(context.stderr)
     let onSignal: ((signal: Signal) => void) | undefined

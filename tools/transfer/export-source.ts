@@ -2,8 +2,9 @@
  * `FILE.export-source` lists the ids and addresses of the cluster that an unfinished export reads, one per line. Since
  * 0.6.0, a further line has the key prefix. It has the form of an address, so that earlier releases ignore it.
  */
-import { readFile, rm, writeFile } from 'node:fs/promises'
+import { readFile, rm } from 'node:fs/promises'
 import { fileFailureCode } from '../../src/base/index.ts'
+import { writePrivateFile } from '../../src/storage/files/index.ts'
 import { CliError, EXIT, fileError, type Session, UsageError } from '../cli/index.ts'
 import { checkpointIds, clusterIds, sharesId } from './identity.ts'
 
@@ -33,7 +34,7 @@ export async function requireSameSource(session: Session, file: string, prefix: 
 
 export async function saveSource(session: Session, file: string, prefix: Uint8Array, isStale: boolean): Promise<void> {
   const lines = [...(await sourceIds(session, isStale)), ...session.endpoints, prefixLine(prefix)]
-  await writeFile(`${file}.export-source`, lines.join('\n'))
+  await writePrivateFile(`${file}.export-source`, lines.join('\n'))
 }
 
 function prefixLine(prefix: Uint8Array): string {

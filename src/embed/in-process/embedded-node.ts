@@ -41,6 +41,7 @@ export function inProcessSettings(
     // A sole store need not wait for its cluster's default, and then reopen its engine.
     initialCompression: bootstrap.stores.length === 1 ? NEW_CLUSTER_COMPRESSION : undefined,
     sharesMemory: true,
+    ...(logger === silentLogger && { warn: (message: string) => process.emitWarning(message, 'FlotillaWarning') }),
     ...DEFAULTS.storage,
     cacheBytes,
     bootstrap,

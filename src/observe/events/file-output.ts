@@ -4,6 +4,7 @@
  */
 import { appendFile, mkdir, rename, rm, stat } from 'node:fs/promises'
 import path from 'node:path'
+import { PRIVATE_DIRECTORY, PRIVATE_FILE } from '../../base/index.ts'
 import type { EventOutput } from './event.ts'
 
 export interface FileOutputOptions {
@@ -35,14 +36,14 @@ export function fileOutput(options: FileOutputOptions): EventOutput {
         await rotate(file, keep)
         bytes = 0
       }
-      await appendFile(file, text)
+      await appendFile(file, text, { mode: PRIVATE_FILE })
       bytes += Buffer.byteLength(text)
     },
   }
 }
 
 async function begin(file: string): Promise<number> {
-  await mkdir(path.dirname(file), { recursive: true })
+  await mkdir(path.dirname(file), { recursive: true, mode: PRIVATE_DIRECTORY })
   return sizeOf(file)
 }
 

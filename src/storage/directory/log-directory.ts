@@ -6,7 +6,7 @@
 import fs from 'node:fs'
 import path from 'node:path'
 import type { Ownership } from '../files/index.ts'
-import { removeOwnFiles, replaceFile, syncDirectory } from '../files/index.ts'
+import { makeDirectory, removeOwnFiles, replaceFile, syncDirectory } from '../files/index.ts'
 import { diskError } from '../log-checks.ts'
 import { LogStoreError } from '../log-store.ts'
 import { LOG_DIRECTORY } from '../segment-log/index.ts'
@@ -118,7 +118,7 @@ async function copyLog(data: DataDirectory, local: string, target: string): Prom
       `${target} already exists, and is not the current log of store ${storeId}: choose an empty storage.logDir`,
     )
   await removeOwnFiles(partial, { files: LOG_FILE })
-  fs.mkdirSync(partial, { recursive: true })
+  makeDirectory(partial)
   for (const name of fs.existsSync(local) ? fs.readdirSync(local) : []) {
     if (statOf(path.join(local, name))?.isDirectory() === true) continue
     fs.copyFileSync(path.join(local, name), path.join(partial, name))

@@ -2,8 +2,8 @@
 import { randomUUID } from 'node:crypto'
 import { link, mkdir, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
 import path from 'node:path'
-import { fileFailureCode } from '../../../src/base/index.ts'
-import { openFile } from '../../../src/storage/files/index.ts'
+import { fileFailureCode, PRIVATE_DIRECTORY } from '../../../src/base/index.ts'
+import { openFile, openPrivateFile } from '../../../src/storage/files/index.ts'
 import { fileError } from '../../cli/index.ts'
 import { isSameContent, type Storage, StorageError, type StoredFile, type Upload, type Volume } from './storage.ts'
 
@@ -89,7 +89,7 @@ export class FolderStorage implements Storage {
   async upload(name: string): Promise<Upload> {
     // Use a new inode, because a stalled process may still have the old one open.
     await this.remove(name)
-    const handle = await this.#writing(name, (file) => openFile(file, 'wx'))
+    const handle = await this.#writing(name, (file) => openPrivateFile(file, 'wx'))
     return {
       append: (bytes) =>
         this.#writing(name, async () => {
@@ -148,7 +148,7 @@ function storageError(action: 'read' | 'written', file: string, error: unknown):
 }
 
 async function writeSynced(file: string, content: Buffer | string): Promise<void> {
-  const handle = await openFile(file, 'w')
+  const handle = await openPrivateFile(file, 'w')
   try {
     await handle.writeFile(content)
     await handle.sync()
@@ -168,7 +168,7 @@ function linkIfAbsent(source: string, file: string): Promise<boolean> {
 /** Creates a folder and its parents durably. Returns false if it exists. */
 async function createFolder(folder: string): Promise<boolean> {
   const absolute = path.resolve(folder)
-  const first = await mkdir(absolute, { recursive: true })
+  const first = await mkdir(absolute, { recursive: true, mode: PRIVATE_DIRECTORY })
   if (first === undefined) return false
   for (let made = absolute; made.length >= first.length; made = path.dirname(made)) await syncFolder(path.dirname(made))
   return true

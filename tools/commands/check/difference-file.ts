@@ -4,7 +4,7 @@
  */
 import { type FileHandle, rm } from 'node:fs/promises'
 import path from 'node:path'
-import { openFile } from '../../../src/storage/files/index.ts'
+import { openPrivateFile } from '../../../src/storage/files/index.ts'
 import { syncFolder } from '../../backup/storage/folder-storage.ts'
 import { fileError } from '../../cli/index.ts'
 
@@ -20,7 +20,7 @@ export class DifferenceFile {
 
   /** Rejects if the file exists. Only its owner can read it, because it holds values. */
   static async create(name: string): Promise<DifferenceFile> {
-    return new DifferenceFile(name, await writing(name, openFile(name, 'wx', 0o600)))
+    return new DifferenceFile(name, await writing(name, openPrivateFile(name, 'wx')))
   }
 
   async append(records: readonly object[]): Promise<void> {

@@ -3,8 +3,8 @@
  * `profile` and `bundle` download files from a store.
  */
 
-import { writeFile } from 'node:fs/promises'
 import { type Command, Option } from 'commander'
+import { writePrivateFile } from '../../../src/storage/files/index.ts'
 import {
   CliError,
   type ClientResponse,
@@ -167,7 +167,7 @@ async function fetchFile(
   const file = wanted ?? nameOf(response)
   try {
     // Overwrite only a file that the user named, because an earlier capture may still be needed.
-    await writeFile(file, response.body, { flag: wanted === undefined ? 'wx' : 'w' })
+    await writePrivateFile(file, response.body, wanted === undefined ? 'wx' : 'w')
   } catch (error) {
     throw fileError('written', file, error, ['--file PATH'])
   }

@@ -8,7 +8,7 @@ import type { Command } from 'commander'
 import { fileFailureCode, intersectRanges } from '../../../src/base/index.ts'
 import type { EntryDocument } from '../../../src/gateway/documents/index.ts'
 import type { KeySpan } from '../../../src/protocol/index.ts'
-import { openFile } from '../../../src/storage/files/index.ts'
+import { openPrivateFile } from '../../../src/storage/files/index.ts'
 import {
   argumentBytes,
   asFileError,
@@ -172,7 +172,7 @@ async function openOutputFile(path: string, prefix: Uint8Array, isResumed: boole
     // Only regular files can be truncated and resumed.
     if (status !== undefined && !status.isFile())
       throw new UsageError(`${path} must be a regular file; omit --file to write to standard output`)
-    return await openFile(path, isResumed ? 'a+' : 'ax')
+    return await openPrivateFile(path, isResumed ? 'a+' : 'ax')
   } catch (error) {
     if (fileFailureCode(error) !== 'EEXIST') throw asFileError(error, path) ?? error
     throw new CliError(EXIT.usage, 'INVALID_ARGUMENT', `${path} already exists`, [

@@ -4,9 +4,10 @@
  * writing.
  */
 import { createHash } from 'node:crypto'
-import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
+import { mkdir, readFile, rename, rm } from 'node:fs/promises'
 import path from 'node:path'
 import { fileFailure, fileFailureCode, isCount } from '../../../src/base/index.ts'
+import { writePrivateFile } from '../../../src/storage/files/index.ts'
 import { type Context, fileError, UsageError } from '../../cli/index.ts'
 import { stateFolder } from '../../cli/state-folder.ts'
 
@@ -90,7 +91,7 @@ export class CheckpointFile {
     const temporary = `${place}.new`
     try {
       if (place !== this.#paths[0]) await mkdir(path.dirname(place), { recursive: true, mode: 0o700 })
-      await writeFile(temporary, JSON.stringify({ size: this.#size, ...checkpoint }))
+      await writePrivateFile(temporary, JSON.stringify({ size: this.#size, ...checkpoint }))
       await rename(temporary, place)
       return undefined
     } catch (error) {

@@ -79,7 +79,7 @@ export async function createRevocablePath(root: string): Promise<(entry: string)
   // Cleanup jobs delete empty folders and files.
   await fs.writeFile(path.join(folder, MARKER), 'A running store needs this folder.\n')
   await fs.chmod(folder, 0o755).catch(() => {
-    // The file system has no permissions. Elsewhere, the folder must not keep other users from copying the directory.
+    // The file system has no permissions. Elsewhere, the folder must not keep the group from copying the directory.
   })
   // `path.join` would remove the detour.
   return (entry) => [folder, '..', path.basename(entry)].join(path.sep)
