@@ -1,8 +1,9 @@
 /** Validates combinations of settings, and warns about valid but risky ones. */
 
 import { weightOf, weightProblem } from '../base/index.ts'
-import { type BrokerAddress, findUnusableKey, parseBrokerAddress } from '../transport/index.ts'
+import { findUnusableKey } from '../transport/index.ts'
 import { isLoopbackHost, withoutCredentials } from './address.ts'
+import { authenticatesClients, brokerAddresses, embeddedCredentials, lacksBrokerCredentials } from './broker-access.ts'
 import type { Config } from './schema.ts'
 import { tokenContradictions } from './tokens.ts'
 import { formatBytes } from './units.ts'
@@ -84,10 +85,6 @@ function transportContradictions({ transport }: Config): Finding[] {
   return findings
 }
 
-function brokerAddresses({ servers }: Config['transport']): BrokerAddress[] {
-  return servers.map(parseBrokerAddress).filter((address) => typeof address !== 'string')
-}
-
 function storageContradictions({ storage }: Config): Finding[] {
   if (storage.engine !== 'rocksdb' || storage.compression !== 'snappy') return []
   const message = 'must not be snappy with the engine rocksdb, whose binding cannot compress; leave it unset'
@@ -105,12 +102,7 @@ function sizeContradictions({ placement }: Config): Finding[] {
 function gatewayContradictions({ gateway }: Config): Finding[] {
   const findings = tokenContradictions(gateway.tokens).map((message) => ({ name: 'gateway.tokens', message }))
   const { host, text } = gateway.listen
-  if (
-    !isLoopbackHost(host) &&
-    gateway.tokens.length === 0 &&
-    gateway.tls?.caFile === undefined &&
-    !gateway.allowAnonymous
-  ) {
+  if (!isLoopbackHost(host) && !authenticatesClients(gateway) && !gateway.allowAnonymous) {
     const message = `is ${text}, which is reachable from the network and requires authentication; set gateway.tokens (see flotilla token new) or gateway.tls.caFile, use a loopback address, or set gateway.allowAnonymous: true to give every client full access`
     findings.push({ name: 'gateway.listen', message })
   }
@@ -140,6 +132,12 @@ export function storeWarnings(config: Config): Finding[] {
   }
   const { bootstrap } = config.cluster
   findings.push(...embeddedWarnings(config.transport, bootstrap.stores.length))
+  // Not a conflict: another broker may hold the address, and a reload must be able to add the first token.
+  if (lacksBrokerCredentials(config)) {
+    const message =
+      'is not set, although the gateway authenticates its clients, so this store refuses to start an embedded broker; set the same secret on every store'
+    findings.push({ name: 'transport.token', message })
+  }
   if (bootstrap.replicas % 2 === 0) {
     const message = `is ${bootstrap.replicas}; use an odd number, because one replica fewer tolerates as many failures`
     findings.push({ name: 'cluster.bootstrap.replicas', message })
@@ -157,7 +155,7 @@ export function storeWarnings(config: Config): Finding[] {
 
 /** Returns the warnings about an embedded broker on a non-loopback address. */
 function embeddedWarnings(transport: Config['transport'], initialMembers: number): Finding[] {
-  const { embedded, servers, user, token } = transport
+  const { embedded, servers } = transport
   if (isLoopbackHost(brokerAddresses(transport)[0]?.host ?? '')) return []
   const first = withoutCredentials(servers[0] ?? '')
   if (embedded === 'auto' && servers.length === 1) {
@@ -166,7 +164,7 @@ function embeddedWarnings(transport: Config['transport'], initialMembers: number
   }
   if (embedded !== true) return []
   const findings: Finding[] = []
-  if (user === undefined && token === undefined) {
+  if (embeddedCredentials(transport) === undefined) {
     const message = `is true at ${first} without transport.user or transport.token, so any client on the network has full access`
     findings.push({ name: 'transport.embedded', message })
   }

@@ -1,6 +1,13 @@
 /** Configuration: the schema, loading from several sources, validation and formatting. */
 
 export { isLoopbackHost, type Listen, parseListen, withoutCredentials } from './address.ts'
+export {
+  authenticatesClients,
+  brokerCredentials,
+  embeddedAddress,
+  embeddedCredentials,
+  lacksBrokerCredentials,
+} from './broker-access.ts'
 export { type Composed, type ComposeOptions, composeFile } from './compose.ts'
 export {
   acceptsSetting,

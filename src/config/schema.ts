@@ -157,7 +157,11 @@ const transport = z.strictObject({
   ),
   user: setting(optionalText('a string'), 'NATS user name, used with `transport.password`'),
   password: setting(optionalText('a string'), 'the password of `transport.user`', { secret: 'value' }),
-  token: setting(optionalText('a string'), 'NATS token, as an alternative to a user name', { secret: 'value' }),
+  token: setting(
+    optionalText('a string'),
+    'NATS token, as an alternative to a user name. The embedded broker requires it of its clients. A store with `gateway.tokens` or `gateway.tls.caFile` starts that broker only with this or a password',
+    { secret: 'value' },
+  ),
   nkey: setting(optionalText('the seed of an NKey'), 'NKey seed (`SU...`), as an alternative to a user name', {
     secret: 'value',
   }),

@@ -1,9 +1,8 @@
 import { type Client, invalidArgument, RouterClient } from '../client/index.ts'
 import { featureAdmin } from '../features/index.ts'
-import { withoutUndefined } from '../node/index.ts'
 import { FollowingRouter } from '../router/index.ts'
 import { newClientWorld, systemClock, systemRandom, uniqueName } from '../system/index.ts'
-import { discoverCluster, openNatsTransport } from '../transport/index.ts'
+import { discoverCluster, type NatsCredentials, openNatsTransport } from '../transport/index.ts'
 import { publicBrokerError } from './broker-error.ts'
 import type { ConnectOptions } from './connect-options.ts'
 import { LocalAdmin } from './local-admin.ts'
@@ -58,4 +57,9 @@ async function openClient(url: string, options: ConnectOptions): Promise<Client>
 
 function newKeyOf({ exactlyOnce }: ConnectOptions): (() => string) | undefined {
   return exactlyOnce === true ? uniqueName : undefined
+}
+
+/** Selects the broker credentials that are defined in a set of options. */
+function withoutUndefined(credentials: Record<keyof NatsCredentials, string | undefined>): NatsCredentials {
+  return Object.fromEntries(Object.entries(credentials).filter(([, value]) => value !== undefined))
 }

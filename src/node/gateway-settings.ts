@@ -1,9 +1,11 @@
 /** Maps the configuration to gateway options, and applies reloads. Used by stores and storeless gateways. */
 
 import { createSecureContext } from 'node:tls'
-import { bytesToLatin1, type EventSink, errorMessage, utf8Encode } from '../base/index.ts'
+import { bytesToLatin1, type EventSink, errorMessage, TOKEN_SETTING_PREFIX, utf8Encode } from '../base/index.ts'
 import { type Config, digestOf, readTextFile } from '../config/index.ts'
 import type { AccessToken, Gateway, GatewayOptions, GatewayTls } from '../gateway/index.ts'
+import type { Condition } from '../protocol/index.ts'
+import type { Transport } from '../transport/index.ts'
 import type { DynamicSettings } from './dynamic-settings.ts'
 
 /** Reads the TLS files. Throws an error that names the setting if one is unusable. */
@@ -29,6 +31,20 @@ export function followCluster(gateway: Gateway, settings: DynamicSettings): void
     limitGateway(gateway, now)
     gateway.setClusterSettings(settings.cache, settings.isConfirmed)
   })
+}
+
+/** Reports a broker through which clients can bypass the authentication of this gateway, or the stored tokens. */
+export function brokerConditions(
+  { selector }: Transport,
+  gateway: Gateway | undefined,
+  settings: DynamicSettings,
+): Condition[] {
+  const broker = selector?.anonymousBroker
+  if (broker === undefined || gateway === undefined) return []
+  const authenticates = gateway.tokenPolicy === 'required' || gateway.tls?.ca !== undefined
+  if (!authenticates && ![...settings.cache.keys()].some((name) => name.startsWith(TOKEN_SETTING_PREFIX))) return []
+  const detail = `the broker ${broker} accepts clients without credentials, which bypass the gateways' authentication`
+  return [{ code: 'broker-open', detail }]
 }
 
 function limitGateway(gateway: Gateway, { gateway: { limits } }: Config): void {

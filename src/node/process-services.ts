@@ -1,6 +1,7 @@
-import type { Clock, Logger } from '../base/index.ts'
+import type { Logger } from '../base/index.ts'
 import { type Broker, BrokerListenError, startBroker } from '../broker/index.ts'
-import { type Config, isLoopbackHost } from '../config/index.ts'
+import { invalidArgument } from '../client/index.ts'
+import { authenticatesClients, type Config, embeddedAddress, embeddedCredentials } from '../config/index.ts'
 import {
   DiagnosticsRegistry,
   logFormat,
@@ -12,7 +13,7 @@ import {
 import type { MachineTable } from '../executor/index.ts'
 import { createLogger, type EventBus } from '../observe/index.ts'
 import { systemClock, systemRandom, VERSION } from '../system/index.ts'
-import { findBrokerFailure, parseBrokerAddress } from '../transport/index.ts'
+import { findBrokerFailure } from '../transport/index.ts'
 import type { NodeSettings } from './node-options.ts'
 import { checkThreadPool, keepHeapHeadroom, scheduleAsBatch } from './process-tuning.ts'
 
@@ -38,7 +39,7 @@ export interface ProcessServices {
 }
 
 export async function openProcessServices(config: Config, host?: Host): Promise<ProcessServices> {
-  const { store, transport, observability } = config
+  const { store, observability } = config
   const clock = systemClock
   const { level } = observability.log
   const format = logFormat(config)
@@ -53,16 +54,7 @@ export async function openProcessServices(config: Config, host?: Host): Promise<
   const processEvents = openProcessEvents(store.id, level, format, host)
   const events = processEvents.bus
   events.emit({ type: 'node_starting', data: { version: VERSION, pid: process.pid } })
-  const { embedded, servers, tls, user, password, token } = transport
-  const isEncrypted = tls !== undefined && tls !== null
-  const broker = await hostBroker({
-    embedded,
-    servers,
-    isEncrypted,
-    auth: { user, password, token },
-    clock,
-    logger,
-  }).catch(async (error: unknown) => {
+  const broker = await hostBroker(config, logger).catch(async (error: unknown) => {
     await tracing.close()
     await processEvents.close()
     throw error
@@ -87,47 +79,35 @@ export async function closeProcessServices({ rpcLog, tracing, broker, diagnostic
   await broker?.stop()
 }
 
-/**
- * Starts the embedded broker on the first server address, if `embedded` calls for it. With `auto`, it starts only if
- * that address is loopback and free, as for the first process on a developer's machine. The embedded broker has no TLS,
- * so `auto` never starts it if TLS is required.
- */
-async function hostBroker(options: {
-  readonly embedded: 'auto' | boolean
-  readonly servers: readonly string[]
-  /** Whether TLS is required regardless of the address scheme. */
-  readonly isEncrypted: boolean
-  readonly auth: {
-    readonly user?: string | undefined
-    readonly password?: string | undefined
-    readonly token?: string | undefined
-  }
-  readonly clock: Clock
-  readonly logger: Logger
-}): Promise<Broker | undefined> {
-  const { embedded, servers, auth, clock, logger } = options
-  const address = parseBrokerAddress(servers[0] ?? '')
-  if (embedded === false || typeof address === 'string') return undefined
-  const { host, port } = address
-  if (embedded === 'auto' && (!isLoopbackHost(host) || address.isEncrypted || options.isEncrypted)) return undefined
-  const { user, password, token } = auth
-  const credentials =
-    token !== undefined ? { token } : user !== undefined && password !== undefined ? { user, password } : undefined
+/** Starts the embedded broker if `transport.embedded` calls for it. With `auto`, its address must also be free. */
+async function hostBroker({ transport, gateway }: Config, logger: Logger): Promise<Broker | undefined> {
+  const address = embeddedAddress(transport)
+  if (address === undefined) return undefined
+  const auth = embeddedCredentials(transport)
+  let broker: Broker
   try {
-    const broker = await startBroker({
-      host,
-      port,
-      clock,
+    broker = await startBroker({
+      host: address.host,
+      port: address.port,
+      clock: systemClock,
       logger,
-      ...(credentials === undefined ? {} : { auth: credentials }),
+      ...(auth && { auth }),
     })
-    logger.log('info', `hosting the embedded broker at ${broker.url}`)
-    return broker
   } catch (error) {
     // Use the broker that is already listening there.
-    if (embedded === 'auto' && error instanceof BrokerListenError && error.code === 'ADDRESS_IN_USE') return undefined
+    const isTaken = error instanceof BrokerListenError && error.code === 'ADDRESS_IN_USE'
+    if (transport.embedded === 'auto' && isTaken) return undefined
     throw error
   }
+  // Only binding the address shows that it is free. The broker has not accepted a connection yet.
+  if (auth === undefined && authenticatesClients(gateway)) {
+    await broker.stop()
+    throw invalidArgument(
+      `transport.token must be set, because clients of the embedded broker at ${broker.url} would bypass the gateway's authentication; give every store and native client the same secret`,
+    )
+  }
+  logger.log('info', `hosting the embedded broker at ${broker.url}`)
+  return broker
 }
 
 /** Describes why none of these NATS servers accepts a connection, or returns undefined if one does. */

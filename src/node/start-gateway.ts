@@ -37,7 +37,7 @@ import { COMMIT, systemClock as clock, systemRandom as random, uniqueName, VERSI
 import { discoverCluster, openNatsTransport, type Transport } from '../transport/index.ts'
 import { ClusterContact } from './cluster-contact.ts'
 import { DynamicSettings } from './dynamic-settings.ts'
-import { followCluster, gatewaySettings, reloadGateway } from './gateway-settings.ts'
+import { brokerConditions, followCluster, gatewaySettings, reloadGateway } from './gateway-settings.ts'
 import { natsConnection } from './nats-connection.ts'
 import { keepHeapHeadroom, scheduleAsBatch } from './process-tuning.ts'
 import { SettingsReader } from './settings-reader.ts'
@@ -242,14 +242,14 @@ async function openGateway(parts: {
     }),
     new LoopDelay(clock),
   )
-  const gateway = await startGateway({
+  const gateway: Gateway = await startGateway({
     ...served,
     router,
     storeId: config.store.id,
     hasStore: false,
     clusterIdentity: () => reach.following.follower.identity,
     isOutnumbered,
-    conditions: () => certificates.conditions(),
+    conditions: () => [...certificates.conditions(), ...brokerConditions(transport, gateway, settings)],
     memory: memory.requests,
     version: VERSION,
     commit: COMMIT,

@@ -40,7 +40,7 @@ import { COMMIT, systemClock, systemRandom, uniqueName, VERSION } from '../syste
 import { openNatsTransport } from '../transport/index.ts'
 import { runAll } from './closers.ts'
 import { DynamicSettings } from './dynamic-settings.ts'
-import { followCluster, gatewaySettings, reloadGateway } from './gateway-settings.ts'
+import { brokerConditions, followCluster, gatewaySettings, reloadGateway } from './gateway-settings.ts'
 import { natsConnection } from './nats-connection.ts'
 import { type Node, openNode } from './node.ts'
 import type { NodeOptions, NodeSettings } from './node-options.ts'
@@ -305,6 +305,7 @@ async function openGateway(
   let gateway: Gateway | undefined
   const certificates = new Certificates(config.transport.tls, () => gateway?.tls, clock)
   node.store.addService(() => ({ conditions: () => certificates.conditions() }))
+  node.store.addService(() => ({ conditions: () => brokerConditions(node.transport, gateway, settings) }))
   const metrics = createMetrics(
     () => ({ ...readMetrics(metered), ...certificates.metrics(), ...tokenMetrics(gateway) }),
     parts.host === undefined ? new LoopDelay(clock) : undefined,

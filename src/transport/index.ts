@@ -16,7 +16,7 @@ export {
 export { openMemoryTransport } from './memory/memory-wire.ts'
 export { type BrokerAddress, parseBrokerAddress } from './nats/broker-address.ts'
 export { type DiscoveredCluster, type DiscoveryOptions, discoverCluster, findBrokerFailure } from './nats/discovery.ts'
-export type { NatsCredentials, NatsServerOptions } from './nats/nats-options.ts'
+export { credentialsInUse, type NatsCredentials, type NatsServerOptions } from './nats/nats-options.ts'
 export { type NatsTransportOptions, openNatsTransport } from './nats/open-nats-transport.ts'
 export type { NatsTls } from './nats/open-socket.ts'
 export { type Destination, openPublisher, type Publisher } from './nats/publisher.ts'

@@ -84,7 +84,7 @@ test('the console creates and revokes a token', { skip: CHROMIUM === undefined &
   const store = await startStore({
     storage: { engine: 'memory' },
     cluster: { bootstrap: { stores: ['s1'], shards: 1 } },
-    transport: { servers: [`nats://127.0.0.1:${await freePort()}`] },
+    transport: { servers: [`nats://127.0.0.1:${await freePort()}`], token: 'broker-secret' },
     observability: { log: { level: 'error' } },
     gateway: { listen, tokens },
   })

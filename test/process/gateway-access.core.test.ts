@@ -44,7 +44,7 @@ test('a store requires tokens and reloads them on SIGHUP', async () => {
     const config = {
       cluster: { bootstrap: { stores: ['s1'], shards: 2 } },
       store: { id: 's1', dir: path.join(directory, 's1') },
-      transport: { servers: [brokerUrl], embedded: true },
+      transport: { servers: [brokerUrl], embedded: true, token: 'broker-secret' },
       gateway: { listen, tokens, cors: { origins: [PAGE] }, ...change },
       observability: { log: { level: 'info', format: 'json' } },
     }

@@ -38,7 +38,7 @@ test('a store with TLS verifies client certificates and reloads certificates on 
   const config = {
     cluster: { bootstrap: { stores: ['s1'], shards: 2 } },
     store: { id: 's1', dir: inside('s1') },
-    transport: { servers: [`nats://127.0.0.1:${await freePort()}`], embedded: true },
+    transport: { servers: [`nats://127.0.0.1:${await freePort()}`], embedded: true, token: 'broker-secret' },
     gateway: {
       listen,
       tls: { certFile: inside('gateway.crt'), keyFile: inside('gateway.key'), caFile: inside('ca.crt') },

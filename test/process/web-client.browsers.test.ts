@@ -84,7 +84,7 @@ test('it works in Chromium with a restricted token', {
   await using store = await startStore({
     cluster: { bootstrap: { stores: ['s1'] } },
     storage: { engine: 'memory' },
-    transport: { servers: [`nats://127.0.0.1:${await freePort()}`] },
+    transport: { servers: [`nats://127.0.0.1:${await freePort()}`], token: 'broker-secret' },
     gateway: {
       listen: `127.0.0.1:${await freePort()}`,
       cors: { origins: [`http://127.0.0.1:${port}`] },

@@ -66,6 +66,10 @@ export const FINDINGS = {
     'warning',
     'Give it the same `gateway.tokens`, and reload or restart it. If this is intended, set `gateway.allowAnonymous: true`.',
   ],
+  'broker-open': [
+    'warning',
+    'Give every store, gateway and native client the same `transport.token`, or a user and password, and let the broker require it. An embedded broker does so once its store restarts.',
+  ],
   'tokens-waived': [
     'info',
     'Its clients have full access. Unless this is intended, give it the same `gateway.tokens`.',

@@ -57,8 +57,7 @@ export async function toConnectionOptions(
   if (tls === null && servers.some((server) => server.isEncrypted)) {
     throw new TransportError('BAD_OPTIONS', 'transport.tls: null disables encryption, but a tls:// address requires it')
   }
-  const { credentials: given = {} } = options
-  const credentials = Object.keys(given).length > 0 ? given : credentialsOf(servers.find(hasCredentials))
+  const credentials = credentialsInUse(servers, options.credentials)
   const readAuthenticator = (): Promise<Authenticator | undefined> => toAuthenticator(credentials)
   // Validate the credentials before connecting.
   await readAuthenticator()
@@ -81,8 +80,10 @@ function hasCredentials({ user, token }: BrokerAddress): boolean {
   return user !== undefined || token !== undefined
 }
 
-function credentialsOf(address: BrokerAddress | undefined): NatsCredentials {
-  const { user, password, token } = address ?? {}
+/** Returns `given` unless it is empty, and otherwise the credentials of the first address that has some. */
+export function credentialsInUse(servers: readonly BrokerAddress[], given: NatsCredentials = {}): NatsCredentials {
+  if (Object.keys(given).length > 0) return given
+  const { user, password, token } = servers.find(hasCredentials) ?? {}
   return {
     ...(user === undefined ? {} : { user }),
     ...(password === undefined ? {} : { password }),

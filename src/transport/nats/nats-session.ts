@@ -14,6 +14,8 @@ export interface NatsSession {
   readonly server: BrokerServer
   /** Whether the servers that this one advertises can be trusted. */
   readonly mayIntroduce: boolean
+  /** Whether the server accepts clients that have neither credentials nor a certificate. */
+  readonly allowsAnonymous: boolean
 }
 
 /** Covers the DNS lookup, the handshake and authentication. */
@@ -48,7 +50,11 @@ export async function openSession(
         pingsOutMax: PINGS_OUT_MAX,
         timeoutMs: CONNECT_TIMEOUT_MS,
       })
-      return { client, server, mayIntroduce: !opened.isGreetingUntrusted }
+      const { auth_required, tls_required, tls_verify } = opened.info
+      // A server whose only account is the system account claims to require credentials, but accepts clients without.
+      const needsCredentials = auth_required === true && authenticator !== undefined
+      const allowsAnonymous = !needsCredentials && !(tls_required === true && tls_verify === true)
+      return { client, server, mayIntroduce: !opened.isGreetingUntrusted, allowsAnonymous }
     } catch (error) {
       throw until.aborted ? until.reason : explainEnd(error, opened, options)
     } finally {

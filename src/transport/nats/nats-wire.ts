@@ -66,6 +66,7 @@ export class NatsWire implements Wire {
   readonly #flushes = new Set<(isFlushed: boolean) => void>()
   #client: Client | undefined
   #broker: string | undefined
+  #allowsAnonymous = false
   /** The broker that `moveTo` has asked for. */
   #wanted: BrokerServer | undefined
   #isRedial = false
@@ -112,6 +113,11 @@ export class NatsWire implements Wire {
   /** The `host:port` of the broker while the wire is open. */
   get broker(): string | undefined {
     return this.#isOpen ? this.#broker : undefined
+  }
+
+  /** Like `broker`, but only if that broker accepts clients without credentials. */
+  get anonymousBroker(): string | undefined {
+    return this.#allowsAnonymous ? this.broker : undefined
   }
 
   get bytesRead(): number {
@@ -265,10 +271,11 @@ export class NatsWire implements Wire {
   }
 
   /** Resolves when the connection closes. */
-  async #use({ client, server, mayIntroduce }: NatsSession): Promise<void> {
+  async #use({ client, server, mayIntroduce, allowsAnonymous }: NatsSession): Promise<void> {
     const { connection } = client
     this.#client = client
     this.#broker = hostPort(server)
+    this.#allowsAnonymous = allowsAnonymous
     this.#options.onConnected?.(server)
     this.#releaseKeepAlive()
     this.#servers.rotatePast(server)

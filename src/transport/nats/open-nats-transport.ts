@@ -76,6 +76,7 @@ async function brokerPort(options: NatsTransportOptions, wires: readonly NatsWir
     role,
     list: () => main.servers.map(hostPort),
     current: () => main.broker,
+    anonymousBroker: () => main.anonymousBroker,
     activity: () => main.bytesRead,
     probe(broker) {
       const only = present(

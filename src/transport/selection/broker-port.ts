@@ -10,6 +10,8 @@ export interface BrokerPort {
   list(): readonly string[]
   /** The broker of the main connection, or undefined while it is connecting. */
   current(): string | undefined
+  /** Like `current`, but only if that broker accepts clients without credentials. */
+  anonymousBroker?(): string | undefined
   /** A counter that changes whenever the main connection receives anything. */
   activity(): number
   /** Opens a temporary connection to exactly this broker. */
@@ -33,6 +35,8 @@ export interface NetworkReport {
 export interface NetworkMonitor {
   /** The broker that the process has recently been forced to leave, if any. */
   readonly abandonedBroker: string | undefined
+  /** The broker in use, if it accepts clients without credentials. */
+  readonly anonymousBroker: string | undefined
   /** Reports that a peer has fallen silent. */
   suspect(): void
   /** Returns the round-trip time to a store, or 0 if it is unknown. */

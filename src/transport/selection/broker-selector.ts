@@ -133,6 +133,10 @@ export class BrokerSelector implements NetworkMonitor {
     return this.#options.clock.nowMs() - this.#forcedMs < ABANDONED_MS ? this.#abandoned : undefined
   }
 
+  get anonymousBroker(): string | undefined {
+    return this.#options.port.anonymousBroker?.()
+  }
+
   suspect(): void {
     if (this.#timer === undefined) return
     const wasSurveying = this.#isSurveying

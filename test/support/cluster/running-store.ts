@@ -33,6 +33,7 @@ export async function startStore(
       'transport.embedded': 'true',
       'gateway.listen': `127.0.0.1:${await freePort()}`,
       'observability.log.level': 'error',
+      ...(('gateway.tokens' in settings || 'gateway.tls.caFile' in settings) && { 'transport.token': 'broker-secret' }),
       ...settings,
     },
   })

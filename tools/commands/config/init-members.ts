@@ -19,14 +19,28 @@ const PER_STORE = /^(store\.dir|store\.labels|storage\.logDir|gateway\.advertise
 /** These are repeated, because a member without them would serve plaintext. */
 const CERTIFICATE = /^gateway\.tls(\.certFile|\.keyFile)?$/
 
-export function otherMembers(config: Config, file: string, flags: InitFlags): OtherMembers {
+/** `hasAddedCredentials` means that the file has broker credentials that the flags do not contain. */
+export function otherMembers(
+  config: Config,
+  file: string,
+  flags: InitFlags,
+  hasAddedCredentials: boolean,
+): OtherMembers {
   const { cluster, store, gateway } = config
   const { stores } = cluster.bootstrap
   const place = stores.indexOf(store.id)
-  if (place < 0 || cluster.join || stores.length === 1) return { commands: [], notes: [] }
+  const shared = hasAddedCredentials
+    ? [
+        `Every other store and native client needs the broker credentials in ${file}; init copies them with --credentials-from.`,
+      ]
+    : []
+  if (place < 0 || cluster.join || stores.length === 1) return { commands: [], notes: shared }
   const { host, port, text } = gateway.listen
   const isHere = host === 'localhost' || host === '::1' || host.startsWith('127.')
   const { words, notes } = sharedFlags(config, flags)
+  notes.push(...shared)
+  if (hasAddedCredentials) words.push('--credentials-from', isHere ? file : 'COPY')
+  if (hasAddedCredentials && !isHere) notes.push(`Replace COPY with the path of a copy of ${file}, which is secret.`)
   const certificate = Object.keys(textsOf(flags)).filter((name) => CERTIFICATE.test(name))
   if (!isHere && gateway.tls && certificate.length > 0) {
     const names = certificate.map((name) => `--set ${name}`).join(', ')

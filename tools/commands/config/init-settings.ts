@@ -15,6 +15,7 @@ export interface InitFlags {
   readonly shards?: string
   readonly nats?: string
   readonly embedded?: string
+  readonly credentialsFrom?: string
   readonly listen?: string
   readonly tokenHash?: string
   readonly allowAnonymous?: true
@@ -44,6 +45,8 @@ export const COMMENTS: Readonly<Record<string, string>> = {
     'Use the same list on all stores. Authenticate with user and password, token, nkey or creds; encrypt with tls.',
   'transport.embedded':
     'auto: run an embedded NATS server if the first address is local and not in use.\ntrue: always run one. false: never run one (recommended for production).',
+  'transport.token':
+    "The broker's secret, which gives full access to the data. Every store and native client needs the same one.",
   storage: 'On-disk storage.',
   raft: 'Consensus settings. Use the same values on all stores.',
   placement: 'When shards are split, merged and moved. Adjustable at run time with flotilla config set.',

@@ -6,6 +6,7 @@
 import { closeSync, openSync, realpathSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { type Command, Option } from 'commander'
+import { PRIVATE_FILE } from '../../../src/base/index.ts'
 import type { Composed, Config } from '../../../src/config/index.ts'
 import { configurationError } from '../../cli/configuration-error.ts'
 import {
@@ -24,8 +25,6 @@ import type { OtherMembers } from './init-members.ts'
 import { COMMENTS, HEADING, type InitFlags, textsOf, withFlagNames } from './init-settings.ts'
 
 const FILE_DEFAULT = 'flotilla.yaml'
-const MODE = 0o644
-const MODE_SECRET = 0o600
 
 /** The most commonly edited settings, which are written even if they have their default values. */
 const ALWAYS = [
@@ -45,7 +44,7 @@ interface Initialized {
   readonly file: string
   /** False in a dry run. */
   readonly written: boolean
-  /** True if the file contains secrets and is therefore readable only by its owner. */
+  /** True if the file contains secrets. */
   readonly secret: boolean
   readonly store: string
   readonly address: string
@@ -91,6 +90,7 @@ export function addInit(parent: Command, registry: Registry): void {
     .option('--shards <n>', 'initial shard count (default: 8)')
     .option('--nats <urls>', 'NATS servers, separated by commas (default: nats://127.0.0.1:4222)')
     .option('--embedded <when>', 'run an embedded NATS server: auto, true or false (default: auto)')
+    .option('--credentials-from <file>', "copy the broker credentials from another store's file")
     .option('--listen <host:port>', 'gateway address (default: 127.0.0.1:8080)')
     .option('--token-hash <hash>', 'hash of an admin token, from flotilla token new')
     .option('--allow-anonymous', 'allow full access without a token')
@@ -111,7 +111,7 @@ export function addInit(parent: Command, registry: Registry): void {
         'flotilla init -c /etc/flotilla.yaml --cluster production --bootstrap s1,s2,s3 --nats nats://10.0.0.1:4222 \\',
         '  --embedded false --listen 10.0.0.1:8080 --token-hash sha256:... --label zone=z1 --dir /var/lib/flotilla',
         'flotilla init --dry-run -o raw',
-      )}\n\nAn existing file is overwritten only with --force. A file with secrets is made readable only by its owner.\nFor a whole cluster with TLS, use flotilla cluster init --hosts A,B,C --out DIR.`,
+      )}\n\nAn existing file is overwritten only with --force. The file is readable only by its owner.\nWith --token-hash, an embedded broker gets a generated transport.token, which every other store needs too.\nFor a whole cluster with TLS, use flotilla cluster init --hosts A,B,C --out DIR.`,
     )
     .action((file: string | undefined, flags: InitFlags, command: Command) => init(file, flags, command, registry))
 }
@@ -119,7 +119,6 @@ export function addInit(parent: Command, registry: Registry): void {
 interface NewFile {
   readonly file: string
   readonly text: string
-  readonly mode: number
   readonly overwrite: boolean
 }
 
@@ -128,10 +127,10 @@ interface NewFile {
  *
  * Throws CliError if the file cannot be written, or exists and `overwrite` is false.
  */
-function writeNewFile({ file, text, mode, overwrite }: NewFile): void {
+function writeNewFile({ file, text, overwrite }: NewFile): void {
   try {
     if (!overwrite) {
-      createExclusively(file, text, mode)
+      createExclusively(file, text)
       return
     }
     const target = resolveLinks(file)
@@ -140,7 +139,7 @@ function writeNewFile({ file, text, mode, overwrite }: NewFile): void {
       return
     }
     const temporary = path.join(path.dirname(target), `.${path.basename(target)}.${process.pid}`)
-    createExclusively(temporary, text, mode)
+    createExclusively(temporary, text)
     try {
       renameSync(temporary, target)
     } finally {
@@ -152,8 +151,8 @@ function writeNewFile({ file, text, mode, overwrite }: NewFile): void {
 }
 
 /** Fails if the file exists. */
-function createExclusively(file: string, text: string, mode: number): void {
-  const descriptor = openSync(file, 'wx', mode)
+function createExclusively(file: string, text: string): void {
+  const descriptor = openSync(file, 'wx', PRIVATE_FILE)
   try {
     writeFileSync(descriptor, text)
   } catch (error) {
@@ -215,19 +214,19 @@ async function init(
   // Imported lazily to keep other commands fast.
   const { composeFile } = await import('../../../src/config/index.ts')
   const { otherMembers } = await import('./init-members.ts')
+  const { addedCredentials } = await import('./init-credentials.ts')
+  const credentials = addedCredentials(flags, file)
   const composed = composeFile({
-    flags: textsOf(flags),
+    flags: { ...credentials, ...textsOf(flags) },
     always: ALWAYS.filter((name) => !(flags.join && name.startsWith('cluster.bootstrap.'))),
     heading: HEADING,
     comments: COMMENTS,
   })
   if (!composed.ok) throw configurationError(composed.errors.map(withFlagNames), ['flotilla init --help'])
   const isDryRun = flags.dryRun === true
-  if (!isDryRun) {
-    const { text, hasSecrets } = composed
-    writeNewFile({ file, text, mode: hasSecrets ? MODE_SECRET : MODE, overwrite: flags.force === true })
-  }
-  const result = resultOf(file, composed, isDryRun, program, otherMembers(composed.config, file, flags))
+  if (!isDryRun) writeNewFile({ file, text: composed.text, overwrite: flags.force === true })
+  const others = otherMembers(composed.config, file, flags, Object.keys(credentials).length > 0)
+  const result = resultOf(file, composed, isDryRun, program, others)
   await printResult(context, format, {
     document: result,
     items: [result],
@@ -268,13 +267,13 @@ function resultOf(
   }
 }
 
-function report({ file, next, others, notes, secret }: Initialized, config: Config): string {
+function report({ file, next, others, notes }: Initialized, config: Config): string {
   const { store, cluster } = config
   const { stores, replicas } = cluster.bootstrap
   const alone =
     'Data is not replicated. To replicate it later, add two stores with --join --replicas 3. For a new cluster of three empty stores, use --bootstrap s1,s2,s3.'
   return [
-    `wrote ${file}: store ${store.id} of cluster ${cluster.id}${secret ? ', readable by its owner only' : ''}`,
+    `wrote ${file}: store ${store.id} of cluster ${cluster.id}, readable by its owner only`,
     ...(stores.length === 1 && replicas === 1 ? [alone] : []),
     ...(others.length === 0 ? [] : ['', 'Configure the other initial members:', ...others.map((line) => `  ${line}`)]),
     ...notes,

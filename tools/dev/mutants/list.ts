@@ -1,5 +1,6 @@
 /** All planted bugs, area by area: what `npm run mutants` goes through, and what its test counts and applies. */
 
+import { ACCESS_MUTANTS } from './access-mutants.ts'
 import { ADMISSION_MUTANTS } from './admission-mutants.ts'
 import { AUDIT_MUTANTS } from './audit-mutants.ts'
 import { BENCH_MUTANTS } from './bench-mutants.ts'
@@ -65,6 +66,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...GROWTH_MUTANTS,
   ...LOAD_MUTANTS,
   ...SETTINGS_MUTANTS,
+  ...ACCESS_MUTANTS,
   ...CONSISTENCY_MUTANTS,
   ...FORMAT_MUTANTS,
   ...WATCH_MUTANTS,

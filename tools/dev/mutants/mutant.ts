@@ -55,6 +55,10 @@ export type Area =
   | 'rebuild'
   | 'ingest'
   | 'installation'
+  | 'browsers'
+  | 'private files'
+  | 'broker access'
+  | 'reloads'
   | 'backup'
   | 'backup-writers'
   | 'undo'
@@ -249,6 +253,10 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   settings: ['test/placement/policy/cluster-policy.test.ts', 'test/features/tokens/confirmation.test.ts'],
   audit: ['test/features/audit/table.test.ts', 'test/features/audit/audit-log.test.ts'],
   'collection commands': ['test/tools/commands/collection/collection.core.test.ts'],
+  browsers: ['test/gateway/middleware/cors.test.ts'],
+  'private files': ['test/node/private-files.core.test.ts'],
+  'broker access': ['test/node/broker-access.core.test.ts'],
+  reloads: ['test/tools/commands/server/serve.core.test.ts'],
   feeds: ['test/features/feeds/delivery.core.test.ts'],
   coordination: [
     'test/recipes/leader-locks.core.test.ts',

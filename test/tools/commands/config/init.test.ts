@@ -234,3 +234,26 @@ test('arbitrary names round-trip through the generated file', async (t) => {
     { numRuns: scaled(10) },
   )
 })
+
+test('a store with tokens gets a broker token, which the commands for the other members copy', async (t) => {
+  const folder = folderOf(t)
+  const tokenOf = (id: string) => configOf(`${folder}/${id}.yaml`).transport.token
+  const init = (id: string, ...words: string[]) =>
+    run(['init', `${folder}/${id}.yaml`, '--id', id, '--token-hash', HASH, ...words])
+  const first = await init('s1', '--bootstrap', 's1,s2,s3')
+  const token = tokenOf('s1') ?? ''
+  assert.match(token, /^[0-9a-f]{64}$/)
+  assert.deepEqual([first.stderr, first.stdout.includes(token)], ['', false])
+  for (const command of JSON.parse(first.stdout).others) await run(command.replaceAll("'", '').split(' ').slice(1))
+  await init('s4', '--join', '--credentials-from', `${folder}/s2.yaml`)
+  await init('s1', '--force')
+  assert.deepEqual(['s1', 's2', 's3', 's4'].map(tokenOf), [token, token, token, token])
+
+  await init('other')
+  assert.notEqual(tokenOf('other'), token)
+  assert.match((await init('joining', '--join')).stderr, /^warning: .*transport\.token/)
+  await init('external', '--embedded', 'false')
+  await init('named', '--set', 'transport.user=u', '--set', 'transport.password=p')
+  assert.deepEqual(['joining', 'external', 'named'].map(tokenOf), [undefined, undefined, undefined])
+  assert.equal((await init('s5', '--credentials-from', `${folder}/external.yaml`)).exitCode, 2)
+})
