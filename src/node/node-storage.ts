@@ -123,7 +123,7 @@ function protectDirectories(dir: string, { logDir, logger, warn }: StorageOption
   for (const directory of isLinked ? [dir, realpathSync(log)] : [dir]) {
     const reason = excludeOthers(directory)
     if (reason === undefined) continue
-    const message = `other users can read the data in ${directory} (${reason}); run chmod o-rwx on it as its owner, or use a new subdirectory`
+    const message = `other users can read the data in ${directory} (${reason}); use a directory that belongs to this user alone, such as a new subdirectory`
     if (warn === undefined) logger.log('warn', message)
     else warn(message)
   }

@@ -21,7 +21,6 @@ test('a page on another port cannot write by fetch or by form', { skip }, async 
   t.after(() => site.close().closeAllConnections())
   const browser = await launchBrowser(CHROMIUM ?? '')
   t.after(() => browser.close())
-  const { page } = await openViewer(browser)
   for (const host of HOSTS) {
     const url = `http://${host}:${h.gateway.port}/kv/a`
     const form = `<form method=post enctype=text/plain action="${url}"><input name='{"value":"' value='"}'></form>`
@@ -29,10 +28,11 @@ test('a page on another port cannot write by fetch or by form', { skip }, async 
       `fetch('${url}', { method: 'POST', mode: 'no-cors', body: '{"value":"x"}' }).catch(() => {})`,
       `document.body.innerHTML = ${JSON.stringify(form)}; document.forms[0].submit()`,
     ]) {
+      const page = await browser.newPage()
       await page.goto(`http://127.0.0.1:${port}`)
       const [response] = await Promise.all([page.waitForResponse(/\/kv\/a$/), page.evaluate(script)])
       assert.deepEqual([response.status(), (await h.ask('/kv/a')).status], [403, 404], script)
-      await page.waitForLoadState()
+      await page.close()
     }
   }
 })

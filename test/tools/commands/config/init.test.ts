@@ -38,7 +38,7 @@ test('by default, writes a valid, commented single-store configuration and print
   const text = readFileSync(file, 'utf8')
   for (const line of [/^# .*flotilla config validate/m, /^ +# .+\n +replicas:/m, /^# .+\ngateway:/m])
     assert.match(text, line)
-  assert.equal(statSync(file).mode & 0o077 & ~process.umask(), 0o044 & ~process.umask())
+  assert.equal(statSync(file).mode & 0o777, 0o600)
 })
 
 test('--join writes no bootstrap section, and rejects the flags of a new cluster', async (t) => {
