@@ -75,15 +75,16 @@ export function toWatchedRange(options: WatchOptions): KeyRange {
   return { start: name, end: `${name}\0` }
 }
 
-/** Prevents a range delete from removing everything because its bounds were forgotten. */
-export function requireBound<Range extends Pick<ScanOptions, 'prefix' | 'start' | 'end'>>(
-  range: Range,
-  extra?: { readonly ifHolding?: unknown },
-): Range {
-  // Other writes take their fence in a further argument, where it must not be ignored.
-  if (extra?.ifHolding !== undefined) throw invalidArgument('deleteRange must not have ifHolding')
-  if (range?.prefix !== undefined || range?.start !== undefined || range?.end !== undefined) return range
-  throw invalidArgument('deleteRange must have a prefix, start or end', "to delete all keys, pass prefix: ''")
+const BOUNDS = ['prefix', 'start', 'end'] as const
+
+/** Prevents a forgotten bound, or one from an unset variable, from widening a range delete. */
+export function requireBound<Range extends Pick<ScanOptions, (typeof BOUNDS)[number]>>(range: Range): Range {
+  const hint = "omit the bounds that you do not need; to delete all keys, pass start: '\\0'"
+  const given = BOUNDS.filter((name) => name in Object(range))
+  if (given.length === 0) throw invalidArgument('deleteRange must have a prefix, start or end', hint)
+  const unset = given.find((name) => range[name] === undefined || range[name]?.length === 0)
+  if (unset !== undefined) throw invalidArgument(`the ${unset} of deleteRange must not be empty or undefined`, hint)
+  return range
 }
 
 /** Like `toRange`, but rejects an empty range. */

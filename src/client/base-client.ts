@@ -22,7 +22,7 @@ import type { SendOperation } from './locking/leader-operations.ts'
 import { Locks } from './locking/locks.ts'
 import { checkInstanceKey, toJsonText, toMachineName } from './machines.ts'
 import { isReplayable, toCondition, toIncrement, toOperations, toPut, toTtl } from './operations.ts'
-import { type Call, throwIfAborted, toCallOptions } from './options.ts'
+import { type Call, rejectConditions, throwIfAborted, toCallOptions } from './options.ts'
 import type { TxClient } from './transactions.ts'
 import { type ClientWorld, transact } from './transactions.ts'
 import { hasRevisionCondition, supportsIdempotencyKey, toTxn } from './txn.ts'
@@ -228,7 +228,8 @@ export class BaseClient implements Client {
 
   async deleteRange(options: DeleteRangeOptions, extra?: never): Promise<number> {
     const call = this.#begin('deleteRange', options, true)
-    const { start, end } = toRange(requireBound(options, extra))
+    rejectConditions('deleteRange', extra)
+    const { start, end } = toRange(requireBound(options))
     // Gateways require a non-empty bound, and the zero byte is the lowest key.
     return await this.#send('write', call, (backend, own) => backend.deleteRange({ start: start || '\0', end }, own))
   }

@@ -4,7 +4,8 @@ import type { RequestOptions } from './types.ts'
 
 /**
  * Table-driven validation of call options and operation fields. Unsupported options are rejected, because silently
- * ignoring a condition would allow a write that should have failed. An `undefined` value counts as absent.
+ * ignoring a condition would allow a write that should have failed. An `undefined` value counts as absent,
+ * except that of a condition: it usually comes from a failed `tryAcquire` or from a read of an absent key.
  */
 export type Call =
   | 'get'
@@ -132,6 +133,15 @@ const OPERATIONS: Readonly<Record<string, Readonly<Record<string, Rule>>>> = {
 
 const SHOWN_CHARS_MAX = 50
 
+const REQUIRE_ABSENCE = 'to require that the key does not exist, pass ifAbsent: true'
+/** The hint for each condition that is present without a value. */
+const UNSET_HINTS: ReadonlyMap<string, string> = new Map([
+  ['ifRevision', `${REQUIRE_ABSENCE}, or ifRevision: entry?.revision ?? 0`],
+  ['ifAbsent', 'pass ifAbsent: true or false, or omit it'],
+  ['ifHolding', `check that the lock was acquired; for a write without a lock, omit ifHolding; ${REQUIRE_ABSENCE}`],
+  ['if', 'pass a list of conditions, or omit it; a put or delete can also have its own, such as ifAbsent: true'],
+])
+
 /** Validates all options and returns the timeout and signal. Throws INVALID_ARGUMENT or ABORTED. */
 export function toCallOptions(call: Call, options: RequestOptions): { timeoutMs?: number; signal?: AbortSignal } {
   checkObject(options, 'options')
@@ -172,9 +182,25 @@ export function checkOperation(operation: object): void {
 export function rejectUnknownFields(value: object, what: string, known: readonly string[]): void {
   checkObject(value, what)
   for (const name in value) {
-    if (known.includes(name) || value[name as keyof typeof value] === undefined) continue
+    const field = value[name as keyof typeof value]
+    rejectUnsetCondition(name, field)
+    if (field === undefined || known.includes(name)) continue
     throw invalidArgument(`${name.slice(0, SHOWN_CHARS_MAX)} is not supported here: ${what} takes ${known.join(', ')}`)
   }
+}
+
+/** For an argument that a call does not take, but in which other writes take their conditions. */
+export function rejectConditions(call: string, extra: unknown): void {
+  if (typeof extra !== 'object' || extra === null) return
+  for (const name of UNSET_HINTS.keys()) {
+    if (name in extra) throw invalidArgument(`${call} must not have ${name}`)
+  }
+}
+
+function rejectUnsetCondition(name: string, value: unknown): void {
+  if (value !== undefined && value !== null) return
+  const hint = UNSET_HINTS.get(name)
+  if (hint !== undefined) throw invalidArgument(`the condition ${name} must not be ${value}`, hint)
 }
 
 /** Throws ABORTED with outcome `none`, so it must not be used while a write is in flight. */
@@ -190,6 +216,7 @@ function checkValue(
   isSupported: boolean,
   hint: () => string,
 ): void {
+  rejectUnsetCondition(name, value)
   if (value === undefined) return
   if (rule !== undefined && !rule.accepts(value)) {
     throw invalidArgument(`${name} must be ${rule.is}, not ${shown(value)}`)

@@ -6,7 +6,7 @@ import { FlotillaError, incrementFailed } from '../protocol/error-api/index.ts'
 import { invalid, invalidArgument, toKey, toList, toRange, toValue } from './arguments.ts'
 import { type CommitHooks, leaseLost, TX_SCOPE, type TxScope } from './internals.ts'
 import { toOperation } from './operations.ts'
-import { rejectUnknownFields, throwIfAborted, toCallOptions } from './options.ts'
+import { rejectConditions, rejectUnknownFields, throwIfAborted, toCallOptions } from './options.ts'
 import type {
   BatchOperation,
   Bytes,
@@ -244,7 +244,8 @@ export class Attempt extends TxBase implements CommitHooks {
     this.#write(name, { op: 'increment', key: latin1ToBytes(name), delta, ttl, min, max } as Write)
   }
 
-  del(key: Bytes): void {
+  del(key: Bytes, extra?: never): void {
+    rejectConditions('a delete in a transaction', extra)
     const name = toKey(key)
     this.#write(name, { op: 'delete', key: latin1ToBytes(name) })
   }

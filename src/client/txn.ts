@@ -15,8 +15,14 @@ const FIELDS_OF = {
   holds: ['prefix', 'start', 'end', 'holds'],
 } as const
 
-export function toTxn(request: TxnRequest): RoutedRequest {
+const COMPARISONS = ['revision', 'exists', 'value', 'holds'] as const
+
+export function checkTxnFields(request: TxnRequest): void {
   rejectUnknownFields(request, 'a transaction', ['if', 'then', 'else'])
+}
+
+export function toTxn(request: TxnRequest): RoutedRequest {
+  checkTxnFields(request)
   const { if: conditions = [], then: whenTrue, else: whenFalse = [] } = request
   return {
     conditions: toList(conditions, 'conditions', LIMITS.transactionChecksMax + LIMITS.transactionRangesMax).map(
@@ -44,9 +50,16 @@ export function hasRevisionCondition({ conditions }: RoutedRequest): boolean {
 
 function toRouted(condition: TxnCondition): RoutedCondition {
   rejectUnknownFields(condition, 'a condition', [...new Set(Object.values(FIELDS_OF).flat())])
-  const target = (['revision', 'exists', 'value', 'holds'] as const).find(
-    (name) => (condition as { readonly [name]?: unknown })[name] !== undefined,
-  )
+  let target: (typeof COMPARISONS)[number] | undefined
+  for (const name of COMPARISONS) {
+    if (!(name in condition)) continue
+    const expected = (condition as { readonly [name]?: unknown })[name]
+    if (expected === undefined || expected === null) {
+      const hint = 'to require that the key does not exist, compare exists: false, or give the write ifAbsent: true'
+      throw invalidArgument(`${name} must not be ${expected} in a condition`, hint)
+    }
+    target ??= name
+  }
   if (target === undefined) throw invalidArgument('a condition must have one of revision, exists, value or holds')
   rejectUnknownFields(condition, `a condition on ${target}`, FIELDS_OF[target])
   if ('holds' in condition) return toRangeCondition(condition)

@@ -28,15 +28,16 @@ export interface RepeatableOptions extends RequestOptions {
 export interface FencedOptions {
   /**
    * Write only if the cluster still records this lock as held. Otherwise the call rejects with PRECONDITION_FAILED and
-   * the `reason` `lease-lost`. A batch must be atomic, and can then have 1,000 operations.
+   * the `reason` `lease-lost`. A batch must be atomic, and can then have 1,000 operations. `undefined`, which a failed
+   * `tryAcquire` returns, rejects with INVALID_ARGUMENT.
    */
   readonly ifHolding?: Lock
 }
 
 export interface WriteOptions extends RepeatableOptions, FencedOptions {
-  /** Write only if the key has this revision. 0 means that the key must not exist. */
+  /** Write only if the key has this revision. 0 means that the key must not exist. Must not be `undefined`. */
   readonly ifRevision?: number
-  /** Write only if the key does not exist. */
+  /** Write only if the key does not exist. Must not be `undefined`. */
   readonly ifAbsent?: boolean
 }
 
@@ -461,7 +462,8 @@ export interface Client extends AsyncDisposable {
   count(options?: CountOptions): Promise<number>
   /**
    * Deletes a range of any size in key order and returns the number of keys deleted. It is not atomic, and `timeout`
-   * applies to each step; use `signal` to limit the whole call. Requires `prefix`, `start` or `end`.
+   * applies to each step; use `signal` to limit the whole call. Requires `prefix`, `start` or `end`, none of
+   * which may be empty or `undefined`. `start: '\0'` deletes all keys.
    * @example
    * const deleted = await db.deleteRange({ prefix: 'session/' })
    */

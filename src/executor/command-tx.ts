@@ -85,8 +85,8 @@ export class CommandTx extends TxBase {
     this.incremented.push(key)
   }
 
-  del(key: Bytes): void {
-    this.#write(key, () => this.#group.del(key))
+  del(...[key, ...rest]: Parameters<Tx['del']>): void {
+    this.#write(key, () => this.#group.del(key, ...rest))
   }
 
   #write(key: Bytes, write: () => void): void {

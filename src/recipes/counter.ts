@@ -1,6 +1,6 @@
 import { LIMITS } from '../base/index.ts'
 import { webTimers } from '../client/http/transport/index.ts'
-import type { Bytes, Client, RequestOptions } from '../client/index.ts'
+import { type Bytes, type Client, type RequestOptions, toCallOptions } from '../client/index.ts'
 import { FlotillaError } from '../protocol/error-api/index.ts'
 import { rejectArguments } from './coordination.ts'
 
@@ -35,6 +35,8 @@ export class Counter {
    */
   async add(amount = 1, options: RequestOptions = {}): Promise<number> {
     if (!Number.isSafeInteger(amount)) throw new RangeError(`amount must be a safe integer, but is ${amount}`)
+    // Below, an invalid option would be mistaken for the rejection of an older gateway.
+    toCallOptions('increment', options)
     const startedMs = webTimers.nowMs()
     if (startedMs >= this.#fallbackUntilMs) {
       try {

@@ -29,8 +29,8 @@ async function codeOf(call: () => Promise<unknown>): Promise<string> {
 /** Ignoring any of these would turn the call into an unconditional write. */
 function misusedConditions(loose: Loose): Readonly<Record<string, () => Promise<unknown>>> {
   const wrong = [
-    ...[1, 'true', null, {}, []].map((ifAbsent) => ({ ifAbsent })),
-    ...['1', '', null, true, -1, 1.5, 2 ** 53, Number.NaN, 5n].map((ifRevision) => ({ ifRevision })),
+    ...[1, 'true', null, undefined, {}, []].map((ifAbsent) => ({ ifAbsent })),
+    ...['1', '', null, undefined, true, -1, 1.5, 2 ** 53, Number.NaN, 5n].map((ifRevision) => ({ ifRevision })),
     { ifRevision: 0, ifAbsent: true },
   ]
   const calls = wrong.flatMap((condition) => {
@@ -84,10 +84,10 @@ function misusedOptions(
 async function checkPassedOn(client: Client): Promise<void> {
   const loose = client as unknown as Loose
   const common = { timeout: 2_500.5, traceparent: 'none\n', signal: undefined, consistency: 'stale', limit: undefined }
-  const unset = { ...common, ifRevision: undefined, ifAbsent: undefined, ttl: undefined, other: undefined }
+  const unset = { ...common, ttl: undefined, other: undefined }
   await loose.put?.('passed', '1', unset)
   await loose.put?.('passed', '2', { ...unset, ifAbsent: false, atomic: false })
-  await loose.batch?.([{ op: 'put', key: 'passed', value: '3', ifAbsent: undefined }], { ...unset, ifAbsent: false })
+  await loose.batch?.([{ op: 'put', key: 'passed', value: '3', ttl: undefined }], { ...unset, ifAbsent: false })
   assert.deepEqual(await loose.get?.('passed', unset), new Uint8Array(Buffer.from('3')))
   assert.equal(await loose.del?.('passed', unset), true)
 }

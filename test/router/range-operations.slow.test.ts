@@ -40,7 +40,7 @@ testBothClients('ranges', {
   async 'bounds are exact, and a delete needs one'(db) {
     for (const key of ['0', 'a', 'ab', 'b', 'z']) await db.put(key, key)
     await assert.rejects(db.deleteRange({}), { code: 'INVALID_ARGUMENT' })
-    for (const empty of [{ end: '' }, { start: 'b', end: 'a' }, { prefix: 'a'.repeat(5_000) }])
+    for (const empty of [{ end: '\0' }, { start: 'b', end: 'a' }, { prefix: 'a'.repeat(5_000) }])
       assert.deepEqual([await db.count(empty), await db.deleteRange(empty)], [0, 0])
     assert.equal(await db.deleteRange({ start: 'a', end: 'b' }), 2)
     const keys = []

@@ -12,7 +12,7 @@ import { isBytes, LIMITS, present, utf8Encode } from '../../base/index.ts'
 import type { Client } from '../../client/index.ts'
 import { openStore } from '../../embed/index.ts'
 import { FlotillaError } from '../../protocol/index.ts'
-import { type Bounds, type KeyRange, KeySpace } from './key-space.ts'
+import { type Bounds, type KeyRange, KeySpace, withoutEmptyBounds } from './key-space.ts'
 import { toLevelError } from './level-error.ts'
 import { RecordIterator } from './record-iterator.ts'
 
@@ -256,7 +256,8 @@ export class FlotillaLevel<KDefault = string, VDefault = string> extends Abstrac
   async _clear(options: Bounds & { readonly reverse: boolean; readonly limit: number }): Promise<void> {
     const { reverse, limit } = options
     const range = this.#keys.range(options)
-    if (limit < 0 || limit === Number.POSITIVE_INFINITY) await this.#write((client) => client.deleteRange(range))
+    if (limit < 0 || limit === Number.POSITIVE_INFINITY)
+      await this.#write((client) => client.deleteRange(withoutEmptyBounds(range)))
     else await this.#write((client) => writeParts(client, deletesOf(client, { ...range, reverse, limit })))
   }
 

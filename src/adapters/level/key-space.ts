@@ -62,6 +62,12 @@ export function rangeBeyond(range: KeyRange, key: Uint8Array, reverse: boolean):
   return reverse ? { start: range.start, end: key } : rangeOf(bound(key, true), range.end)
 }
 
+/** Returns the same keys in the form that `deleteRange` requires. No key precedes the zero byte. */
+export function withoutEmptyBounds({ start, end }: KeyRange): KeyRange {
+  const filled = (key: Uint8Array): Uint8Array => (key.length === 0 ? Uint8Array.of(0) : key)
+  return rangeOf(filled(start), end && filled(end))
+}
+
 /** An undefined start lies beyond all possible keys. */
 function rangeOf(start: Uint8Array | undefined, end: Uint8Array | undefined): KeyRange {
   if (start === undefined) return NOTHING

@@ -103,7 +103,7 @@ export function flotillaDriver(options: AnyOptions): FlotillaDriver<AnyOptions> 
       return keys
     },
     async clear(base = '') {
-      await client().deleteRange({ prefix: prefix + base })
+      await client().deleteRange(prefix + base === '' ? { start: '\0' } : { prefix: prefix + base })
     },
   }
 }

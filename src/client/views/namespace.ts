@@ -3,6 +3,7 @@ import { onAbort } from '../../base/index.ts'
 import { invalid, requireBound, toList, toRange } from '../arguments.ts'
 import { CLIENT_SCOPE, type ClientScope, clientScopeOf } from '../locking/client-scope.ts'
 import { checkObject, toCallOptions } from '../options.ts'
+import { checkTxnFields } from '../txn.ts'
 import type {
   AnyMachine,
   Bytes,
@@ -68,8 +69,8 @@ export function createNamespace(parent: Client, execute: Execute, name: Bytes): 
         (key) => key.slice(prefix.bytes.length),
       ),
     count: async (options = {}) => await scope.parent.count(prefix.range(options)),
-    deleteRange: async (options, extra?: never) =>
-      await scope.parent.deleteRange(prefix.range(requireBound(options, extra))),
+    deleteRange: async (options, ...rest) =>
+      await scope.parent.deleteRange(prefix.range(requireBound(options)), ...rest),
     snapshot: async (options = {}) => {
       const absolute = prefix.range(options)
       const range = toRange(options)
@@ -165,7 +166,8 @@ class Scope {
 }
 
 function prefixTxn(prefix: KeyPrefix, request: TxnRequest): TxnRequest {
-  checkObject(request, 'a transaction')
+  // The defaults below would hide an undefined `if` from the parent.
+  checkTxnFields(request)
   const { if: conditions = [], then: whenTrue, else: whenFalse = [] } = request
   const prefixCondition = (condition: TxnCondition): TxnCondition => {
     checkObject(condition, 'a condition')

@@ -68,7 +68,7 @@ class PrefixedTx extends TxBase {
     this.#tx.increment(this.#prefix.key(key), ...rest)
   }
 
-  del(key: Bytes): void {
-    this.#tx.del(this.#prefix.key(key))
+  del(...[key, ...rest]: Parameters<Tx['del']>): void {
+    this.#tx.del(this.#prefix.key(key), ...rest)
   }
 }

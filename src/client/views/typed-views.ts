@@ -62,7 +62,7 @@ export function txView<Value, Input>(tx: Tx, codec: Codec<Value, Input>): TxView
       throw invalidArgument('a schema must be synchronous to validate a put in a transaction')
     },
     increment: (...call) => tx.increment(...call),
-    del: (key) => tx.del(key),
+    del: (...call) => tx.del(...call),
     namespace: (prefix) => txView(tx.namespace(prefix), codec),
   }
 }

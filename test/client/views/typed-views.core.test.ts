@@ -162,7 +162,7 @@ each('a namespace reaches no key outside its prefix', async (db, root, prefix) =
   assert.deepEqual([succeeded, await db.increment('n'), await db.count()], [true, 2, 2])
   await assert.rejects(db.get(''), INVALID)
   await assert.rejects(db.deleteRange({}), INVALID)
-  assert.equal(await db.deleteRange({ prefix: '' }), 2)
+  assert.equal(await db.deleteRange({ start: '\0' }), 2)
   assert.deepEqual(await root.text().getMany(outside), ['outside', 'outside', 'outside'])
 })
 

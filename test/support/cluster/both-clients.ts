@@ -13,7 +13,7 @@ export function testBothClients(name: string, cases: Readonly<Record<string, (db
           : await createCluster({ shards: 4 })
       for (const [title, run] of Object.entries(cases)) {
         await t.test(title, () => run(db))
-        await db.deleteRange({ prefix: '' })
+        await db.deleteRange({ start: '\0' })
         assert.equal(await db.count(), 0)
       }
     })

@@ -63,6 +63,12 @@ test('invalid values exit with 2 before any request', async () => {
   await refused(2, /one byte/, 'get', '')
   await refused(2, /"%%" is not base64/, 'get', '--key-base64', '%%')
   await refused(2, /--if-revision "x" is not a whole number/, 'put', 'k', 'v', '--if-revision', 'x')
+  for (const command of [
+    ['put', 'k', 'v'],
+    ['del', 'k'],
+    ['touch', 'k', '--ttl', '9'],
+  ])
+    await refused(2, /--if-revision "" is not a whole number/, ...command, '--if-revision', '')
   await refused(2, /--if-revision "9007199254740993" is not/, 'put', 'k', 'v', '--if-revision', '9007199254740993')
   await refused(2, /--if-revision.*--if-absent/, 'put', 'k', 'v', '--if-revision', '1', '--if-absent')
   await refused(2, /--limit "0" is not/, 'scan', '--limit', '0')

@@ -3,6 +3,22 @@ import type { Mutant } from './mutant.ts'
 
 export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
+    id: 'ignore an undefined condition',
+    area: 'client',
+    file: 'src/client/options.ts',
+    before: 'if (value !== undefined && value !== null) return',
+    after: 'if (value !== null) return',
+    breaks: 'a write with an undefined condition has no effect',
+  },
+  {
+    id: 'delete a range with an empty bound',
+    area: 'client',
+    file: 'src/client/arguments.ts',
+    before: ' || range[name]?.length === 0',
+    after: '',
+    breaks: 'an unset variable does not widen a range delete',
+  },
+  {
     id: 'keep a rejected single-use key',
     area: 'client',
     file: 'src/router/single-use-key.ts',

@@ -35,7 +35,7 @@ export function parseConditions(ifMatch: string | undefined, ifNoneMatch: string
   }
   throw invalidArgument(
     'If-Match must be * or one revision in double quotes',
-    'Send the ETag of an earlier response, for example If-Match: "42".',
+    'Send the ETag of an earlier response, for example If-Match: "42", or If-None-Match: * if the key must not exist.',
   )
 }
 

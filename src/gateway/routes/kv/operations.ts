@@ -124,6 +124,11 @@ function parseCondition(fields: Fields): KvCondition {
   const revision = fields.all.ifRevision
   if (revision === undefined) return { kind: ifAbsent ? 'absent' : 'none' }
   if (ifAbsent) throw invalidArgument('ifRevision and ifAbsent cannot be used together')
+  if (revision === null)
+    throw invalidArgument(
+      `${fields.where}.ifRevision must not be null`,
+      'Use ifAbsent: true if the key must not exist.',
+    )
   if (typeof revision !== 'number' || !Number.isSafeInteger(revision) || revision < 0) {
     throw fields.refuse('ifRevision', 'a revision (a whole number below 2^53)')
   }

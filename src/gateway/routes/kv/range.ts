@@ -194,9 +194,7 @@ export async function deleteKeys(exchange: Exchange): Promise<void> {
   const idempotencyKey = idempotencyKeyOf(exchange)
   rejectConditions(exchange, 'a range delete')
   const { query } = exchange
-  if (!query.bound('prefix') && !query.bound('start') && !query.bound('end')) {
-    throw invalidArgument('a range delete needs prefix, start or end', 'To delete everything, delete from start=%00.')
-  }
+  requireBound(query)
   const { start, end } = rangeOf(query)
   const spaced = warnOfPlus(exchange)
   if (spaced !== undefined) {
@@ -226,6 +224,16 @@ export async function deleteKeys(exchange: Exchange): Promise<void> {
   const { deleted } = response
   const next = response.next === undefined ? null : encodeCursor(identity, response.next)
   exchange.sendJson(200, query.boolean('partial') ? { deleted, next } : { deleted })
+}
+
+/** An empty bound is usually an unset variable, and would widen the range. */
+function requireBound(query: Query): void {
+  const hint = 'To delete everything, delete from start=%00.'
+  const [prefix, start, end] = [query.bound('prefix'), query.bound('start'), query.bound('end')]
+  if (!prefix && !start && !end) throw invalidArgument('a range delete needs prefix, start or end', hint)
+  // `flotilla delete-range --end` sends an empty start, without a prefix.
+  if (prefix === '' || end === '' || (start === '' && prefix !== undefined))
+    throw invalidArgument('the bounds of a range delete must not be empty', hint)
 }
 
 /** The event omits the bounds, because keys are never logged. */

@@ -121,7 +121,8 @@ function authorize(grant: Grant, { conditions, whenTrue, whenFalse }: TxnRequest
 
 export function parseTransaction(document: unknown, valueBytesMax: number): TxnRequest {
   const fields = new Fields(document, 'the transaction', ['if', 'then', 'else'])
-  const conditions = fields.all.if ?? []
+  // Only an omitted list means that there are no conditions; null is rejected.
+  const { if: conditions = [] } = fields.all
   if (!Array.isArray(conditions)) throw fields.refuse('if', 'a list of conditions')
   if (conditions.length > CONDITIONS_MAX)
     throw rejection('BATCH_TOO_LARGE', `if has ${conditions.length} conditions; at most ${CONDITIONS_MAX} are allowed`)

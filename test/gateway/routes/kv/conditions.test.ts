@@ -129,6 +129,25 @@ test('a malformed condition returns 400', async (t) => {
   assert.deepEqual(h.router.calls, [])
 })
 
+test('a null or unset condition returns 400', async (t) => {
+  const h = await startHarness(t)
+  const put = { op: 'put', key: 'a', value: 'x' }
+  const refused = (path: string, document: object) => {
+    const request = { method: 'POST', body: JSON.stringify(document), headers: { 'content-type': 'application/json' } }
+    return h.problem(path, request, 400, 'INVALID_ARGUMENT')
+  }
+  await refused('/txn', { if: null, then: [put] })
+  for (const name of ['revision', 'exists', 'value', 'holds'])
+    await refused('/txn', { if: [{ key: 'a', [name]: null }], then: [put] })
+  await refused('/batch', { ops: [{ ...put, ifAbsent: null }] })
+  assert.match(String((await refused('/batch', { ops: [{ ...put, ifRevision: null }] })).hint), /ifAbsent/)
+  for (const name of ['if-match', 'if-none-match'])
+    for (const tag of ['', 'undefined', '"undefined"', 'null'])
+      for (const method of ['PUT', 'DELETE'])
+        await h.problem('/kv/a', { method, headers: { [name]: tag } }, 400, 'INVALID_ARGUMENT')
+  assert.deepEqual(h.router.calls, [])
+})
+
 test('conditional reads return 304 or 412', async (t) => {
   const h = await startHarness(t)
   const { etag = '' } = (await h.ask('/kv/a', { method: 'PUT', body: 'v' })).headers
