@@ -3,7 +3,8 @@
  *
  * A message counts as delivered when the broker has accepted it without a permission error. If a JetStream stream
  * captures its subject, the stream must acknowledge it too. A stream without a leader is silent, like no stream at all,
- * so the JetStream API decides which subjects are captured. Where that API is denied, an earlier acknowledgement does.
+ * so the JetStream API decides which subjects are captured. Where that API is denied, a broker with JetStream must
+ * acknowledge every message. On any other broker, an earlier acknowledgement decides.
  */
 import type { Clock, Logger, Random } from '../../base/index.ts'
 import {
@@ -44,8 +45,6 @@ interface ApiReply {
 
 const ACK_TIMEOUT_MS = 5_000
 const API_TIMEOUT_MS = 2_000
-/** Without the API, how long to wait for a first acknowledgement after each lookup. */
-const DETECT_MS = 1_000
 const LOOKUP_MS = 1_000
 /** The broker logs each denied request. */
 const DENIED_LOOKUP_MS = 60_000
@@ -80,18 +79,17 @@ class NatsPublisher implements Publisher {
 
   async deliver(destination: Destination, messages: readonly OutgoingMessage[]): Promise<void> {
     let lookup = this.#lookups.get(destination)
-    let mustDetect = false
     if (lookup === undefined || this.#clock.nowMs() >= lookup.untilMs) {
       const filters = await this.#capturedSubjects(destination.subjects)
       lookup = { filters, untilMs: this.#clock.nowMs() + (filters === undefined ? DENIED_LOOKUP_MS : LOOKUP_MS) }
       if (filters !== undefined) destination.hasStream = filters.length > 0
-      mustDetect = filters === undefined && !destination.hasStream && this.#hasJetStream
     }
     // A failure leaves no lookup behind, so that the retry sees changed streams and permissions.
     this.#lookups.delete(destination)
-    for (let index = 0; index < messages.length; mustDetect = false) {
-      const window = destination.hasStream || mustDetect ? distinctSubjects(messages, index) : messages.slice(index)
-      await this.#deliverWindow(destination, window, lookup.filters, mustDetect)
+    for (let index = 0; index < messages.length; ) {
+      const mayHaveStream = destination.hasStream || (lookup.filters === undefined && this.#hasJetStream)
+      const window = mayHaveStream ? distinctSubjects(messages, index) : messages.slice(index)
+      await this.#deliverWindow(destination, window, lookup.filters, mayHaveStream)
       index += window.length
     }
     this.#lookups.set(destination, lookup)
@@ -109,12 +107,11 @@ class NatsPublisher implements Publisher {
     destination: Destination,
     messages: readonly OutgoingMessage[],
     filters: readonly string[] | undefined,
-    mustDetect: boolean,
+    mayHaveStream: boolean,
   ): Promise<void> {
     const isCaptured = (subject: string): boolean =>
-      filters?.some((filter) => matches(filter, subject)) ?? destination.hasStream
-    const timeoutMs = mustDetect ? DETECT_MS : ACK_TIMEOUT_MS
-    const replies = await this.#inbox.send(messages, (subject) => mustDetect || isCaptured(subject), timeoutMs)
+      filters?.some((filter) => matches(filter, subject)) ?? mayHaveStream
+    const replies = await this.#inbox.send(messages, isCaptured, ACK_TIMEOUT_MS)
     if (replies.some((reply) => typeof reply === 'object')) destination.hasStream = true
     for (const [index, { subject }] of messages.entries()) {
       const reply = replies[index]
@@ -124,8 +121,7 @@ class NatsPublisher implements Publisher {
       const error = typeof reply === 'object' ? (reply as ApiReply).error : undefined
       if (error !== undefined)
         throw new DeliveryError('UNAVAILABLE', `the stream rejected a change: ${error.description}`)
-      if (typeof reply !== 'object' && isCaptured(subject))
-        throw new DeliveryError('TIMEOUT', `the stream on ${destination.subjects} did not acknowledge a change`)
+      if (typeof reply !== 'object' && isCaptured(subject)) throw unacknowledged(destination)
     }
   }
 
@@ -152,6 +148,12 @@ class NatsPublisher implements Publisher {
     if (error === undefined || JETSTREAM_NOT_ENABLED.includes(error.err_code)) return reply
     throw new DeliveryError('UNAVAILABLE', `JetStream is unavailable: ${error.description}`)
   }
+}
+
+function unacknowledged({ subjects, hasStream }: Destination): DeliveryError {
+  if (hasStream) return new DeliveryError('TIMEOUT', `the stream on ${subjects} did not acknowledge a change`)
+  const advice = 'allow publishing to $JS.API.STREAM.NAMES and $JS.API.STREAM.INFO.*'
+  return new DeliveryError('PERMISSION_DENIED', `cannot tell whether a stream captures ${subjects}; ${advice}`)
 }
 
 /** With two changes of one key in flight, a stream could lose the first and store its retry after the second. */

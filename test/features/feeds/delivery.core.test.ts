@@ -120,6 +120,35 @@ describe('a feed', { skip: SKIP.nats }, () => {
     await feed.node.stop()
   })
 
+  it('skips no change while it cannot tell whether there is a stream', async (t) => {
+    const { url, streams, untilStored } = await startBroker(t, (text) => text.replace(/, "\$JS.*/, ''))
+    const feed = await startFeed(t, url)
+    for (const index of [1, 2]) await feed.send('PUT', `order/${index}`)
+    await feed.untilError('PERMISSION_DENIED')
+    await streams.add(STREAM)
+    await untilStored(2)
+    await feed.untilError(undefined)
+    await feed.node.stop()
+  })
+
+  it("needs no acknowledgement in an account without the broker's JetStream", async (t) => {
+    const users = '[ { user: admin, password: admin }, { user: flotilla, password: change-me } ]'
+    const accounts = `accounts { streams: { jetstream: enabled }, plain: { users: ${users} } }`
+    const server = await startNatsServer({ config: [jetStream(), accounts] })
+    assert.ok(server !== undefined)
+    t.after(() => server.stop())
+    const { connection } = await observe(t, server.url)
+    const subscription = connection.subscribe('shop.order.1')
+    await connection.flush()
+    const feed = await startFeed(t, server.url)
+    await feed.send('PUT', 'order/1')
+    await poll('the change arrives', WAIT_MS, () => subscription.getReceived() === 1)
+    await feed.send('DELETE', 'order/1')
+    await poll('the deletion arrives', WAIT_MS, () => subscription.getReceived() === 2)
+    await feed.untilError(undefined)
+    await feed.node.stop()
+  })
+
   it('publishes the remaining keys between markers after it has missed a deletion', async (t) => {
     const { url, streams, untilStored } = await startBroker(t)
     await streams.add({ name: 'SHOP', subjects: ['shop.order.*'] })

@@ -59,6 +59,14 @@ export const TRANSFER_MUTANTS: readonly Mutant[] = [
     breaks: 'a stream receives every change',
   },
   {
+    id: 'assume that a feed without the JetStream API has no stream',
+    area: 'feeds',
+    file: 'src/transport/nats/publisher.ts',
+    before: ' || (lookup.filters === undefined && this.#hasJetStream)',
+    after: '',
+    breaks: 'a stream receives every change',
+  },
+  {
     id: 'advance a feed over denied messages',
     area: 'feeds',
     file: 'src/transport/nats/publisher.ts',
