@@ -73,10 +73,11 @@ test("backups leave a floor of free space on a store's disk", async (t) => {
     for (let round = 0; round < 3; round++) assertExit(await backup(), 0)
     assertExit(await logUntilFirstPoint(), EXIT.interrupted)
     await put(randomBytes(BACKUP_BYTES))
-    fill(volume, 2 ** 20 + BACKUP_BYTES / 2)
-    const floor = /leaves 1(\.0)? ?MiB free/
+    fill(volume, 5 * 2 ** 20 + BACKUP_BYTES / 2)
+    const floor = /leaves 5(\.0)? ?MiB free/
     assert.match((await logUntilFirstPoint()).stderr, floor)
     assert.match(await assertNothingDeleted(folder, () => backup(['--keep', '1'])), floor)
+    await put('above the reserve')
   })
 })
 

@@ -1,7 +1,7 @@
 /**
  * The free space of a backup folder's volume.
  *
- * A store stops if a write to its log fails, so a backup leaves a floor of free space on a store's disk. Any other volume
+ * A store rejects writes below its reserve, so a backup leaves a floor of free space on a store's disk. Any other volume
  * may be filled. The two processes may see different paths and devices, so a disk is recognised by its exact capacity.
  * Mistaking an identical disk for a store's costs only the floor. The cluster is asked only when the floor is reached.
  */
@@ -9,8 +9,8 @@ import { DISK_LIMITS_DEFAULT, diskSpaceOf, reserveBytes } from '../../../src/sto
 import { CliError, EXIT, type Session, shortBytes } from '../../cli/index.ts'
 import { StorageError, type Volume } from './storage.ts'
 
-/** The floor as a share of a store's default reserve. */
-const FLOOR_SHARE = 0.25
+/** The floor as a multiple of a store's default reserve. The excess is for the store's own writes meanwhile. */
+const FLOOR_RESERVES = 1.25
 const STORES_CACHE_MS = 5_000
 
 export class MeasuredVolume implements Volume {
@@ -68,7 +68,7 @@ export class MeasuredVolume implements Volume {
 }
 
 function floorOf(capacityBytes: number): number {
-  return Math.ceil(FLOOR_SHARE * reserveBytes(DISK_LIMITS_DEFAULT, capacityBytes))
+  return Math.ceil(FLOOR_RESERVES * reserveBytes(DISK_LIMITS_DEFAULT, capacityBytes))
 }
 
 /** Empty before release 0.7.0 or if the request fails, which must not prevent a backup. */
