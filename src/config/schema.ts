@@ -127,7 +127,7 @@ const store = z.strictObject({
   dir: setting(path('a directory'), 'data directory. Defaults to `./data/` followed by the store id'),
   labels: setting(
     labels(),
-    'store labels. Replicas are spread across different values of `zone` and `host` where possible',
+    'store labels. Replicas are spread across different values of `zone` and `host` where possible. `host` defaults to the host name',
     { default: {} },
   ),
   memoryBytes: setting(

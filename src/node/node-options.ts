@@ -14,6 +14,8 @@ export interface NodeOptions
   /** The gateway's advertised `host:port`, or empty if there is no gateway. */
   readonly address: string
   readonly labels: Readonly<Record<string, string>>
+  /** Labels that apply unless `labels` or the cluster has another value. */
+  readonly defaultLabels?: Readonly<Record<string, string>>
   readonly overlayBytes: number
   /** The size of the record cache. Defaults to a share of `memoryBytes`. */
   readonly cacheBytes?: number | undefined

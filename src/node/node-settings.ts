@@ -18,6 +18,8 @@ export function nodeSettings(
     clusterId: cluster.id,
     address: advertisedAddress(gateway),
     labels: store.labels,
+    // Otherwise the stores of one machine could hold a shard's majority.
+    defaultLabels: { host: hostname() },
     dir: store.dir,
     engine: storage.engine,
     compression: storage.compression,

@@ -237,12 +237,14 @@ async function closeData(data: DataStore, storage: NodeStorage, fail: Resources[
 /** `identity` is available only once the store exists. */
 function createStore(resources: Resources, rpc: RpcRecorder | undefined, identity: () => Identity): Store {
   const { options, storage, log, data, transport, fail } = resources
-  const { id, address, labels, bootstrap, clock, random, events, logger, raft, tracer } = options
+  const { id, address, bootstrap, clock, random, events, logger, raft, tracer } = options
+  const labels = { ...options.defaultLabels, ...options.labels }
   const peers = (): StoreId[] =>
     store.map.map.stores.filter((each) => each.id !== id && each.state !== 'gone').map((each) => each.id)
   const audit = new AuditLog({ store: id, clock, events, transport, file: storage.audit, peers })
   const store: Store = new Store({
     info: { id, address, labels, incarnation: storage.incarnation, version: VERSION, state: 'up' },
+    configuredLabels: options.labels,
     placementShard: planPlacementShard(bootstrap.stores, bootstrap.replicas),
     clock,
     random,

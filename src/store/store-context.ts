@@ -16,6 +16,8 @@ import type { LoopDependencies } from './turn/loop-hooks.ts'
 
 export interface StoreOptions extends LoopDependencies {
   readonly info: StoreInfo
+  /** The labels of `info` without the default ones. */
+  readonly configuredLabels?: StoreInfo['labels']
   /** The placement group as bootstrapped. Must be identical on every store. */
   readonly placementShard: Shard
   /** Returns the running stores of the cluster that were found through the broker. */

@@ -189,7 +189,8 @@ export class HeartbeatSender implements StoreService {
     const { map, options } = this.#store
     if (this.#hasCheckedLabels || !isRegistered(map.map, options.info)) return
     this.#hasCheckedLabels = true
-    warnOfUnappliedLabels(options.logger, options.info, map.map)
+    const { logger, info, configuredLabels = info.labels } = options
+    warnOfUnappliedLabels(logger, { ...info, labels: configuredLabels }, map.map)
   }
 
   #compose(): StoreHeartbeat {
