@@ -5,6 +5,8 @@
 import { decodeFooter, decodeHandle, encodeFooter, visitEntries } from '../../src/storage/engines/level/block.ts'
 import { crc32c, masked } from '../../src/storage/engines/level/crc32c.ts'
 import { readRecords } from '../../src/storage/engines/level/record-file.ts'
+import { mayContain } from '../../src/storage/engines/level/table-filter.ts'
+import { TableIndex } from '../../src/storage/engines/level/table-index.ts'
 import type { Decoder } from './decoder.ts'
 
 const FILE_BYTES = 100_000
@@ -57,6 +59,18 @@ export const LEVEL_DECODERS: readonly Decoder[] = [
       return makesSense && keyBytes >= 0
     },
     seeds: [block(), new Uint8Array(4)],
+  },
+  {
+    name: 'index of a table',
+    covers: [],
+    decode: (bytes) => TableIndex.parse(bufferOf(bytes), FILE_BYTES)?.entries() !== undefined,
+    seeds: [Uint8Array.from([0, 9, 2, ...Buffer.from('a12345678'), 0, 100, 0, 0, 0, 0, 1, 0, 0, 0])],
+  },
+  {
+    name: 'filter of a table',
+    covers: [],
+    decode: (bytes) => !mayContain(bufferOf(bytes), 0, 12_345),
+    seeds: [Uint8Array.from([...new Uint8Array(8), 6, 0, 0, 0, 0, 9, 0, 0, 0, 11])],
   },
   {
     name: 'records of a MANIFEST',

@@ -1,7 +1,7 @@
 /** A bulk load does not fill a small disk, and a store that has run out of space starts again. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
-import { mkdtempSync, readdirSync, statfsSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, statfsSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { type TestContext, test } from 'node:test'
@@ -69,8 +69,6 @@ test('a store starts on a disk that the output of a compaction has filled to the
   assert.equal(statfsSync(directory).bavail, 0)
 
   await using db = await openStore(directory)
-  // Links would keep the inputs of the next compactions on the disk.
-  assert.equal(readdirSync(directory).includes('level.unverified'), false)
   assert.equal(await db.count({}), keys)
   await db.deleteRange({ start: '0', end: '4' })
   await poll(

@@ -454,12 +454,18 @@ export class OverlayDataStore implements DataStore {
 
   exportSnapshot(group: GroupId, range: KeyRange): SnapshotExport {
     this.#rejectBusy(group)
-    const ready = this.flush().then(() => this.#parts.scrubber.verify?.(replicatedRangesOf(range)))
-    const source = this.#parts.runner.startExport(group, range, ready)
+    const check = this.#parts.scrubber.beginRead?.()
+    const verify = async (): Promise<void> => await check?.(replicatedRangesOf(range))
+    const source = this.#parts.runner.startExport(group, range, this.flush().then(verify))
     const untrack = this.#reclaimer.trackSnapshot()
     return {
       state: source.state,
-      next: () => source.next(),
+      next: async () => {
+        const chunk = await source.next()
+        // A table can become corrupt during a long export. The receiver installs nothing before its end.
+        if (chunk === undefined) await verify()
+        return chunk
+      },
       cancel: () => {
         source.cancel()
         untrack()
@@ -538,7 +544,6 @@ export class OverlayDataStore implements DataStore {
       await Promise.allSettled(this.#work)
       await this.#parts.runner.close()
       await this.#kv.close()
-      await this.#parts.scrubber.engineClosed?.()
     }
   }
 

@@ -38,8 +38,11 @@ export interface Scrubber {
    * that would lose the data store's internal records.
    */
   prepare(): Promise<void>
-  /** Rejects with DAMAGED if a worker, which reads the engine directly, could miss records in these ranges. */
-  verify?(ranges: readonly EngineRange[]): Promise<void>
+  /**
+   * Call it before a worker reads the engine directly. The result rejects with DAMAGED if the completed read of these
+   * ranges may have missed records.
+   */
+  beginRead?(): (ranges: readonly EngineRange[]) => Promise<void>
   /** Starts periodic scrubbing. */
   start(hooks: ScrubberHooks): void
   /** Limits the read rate. With 0, only ranges passed to `examine` are checked. */
@@ -48,8 +51,6 @@ export interface Scrubber {
   examine(range: KeyRange): void
   /** Resolves when all I/O has stopped. */
   stop(): Promise<void>
-  /** Releases the files that reads depend on. */
-  engineClosed?(): Promise<void>
 }
 
 /** The interval between checks of the same data. */

@@ -172,7 +172,10 @@ for (const restart of [false, true]) {
       await poll(
         'the link is removed',
         30_000,
-        () => fs.readdirSync(path.join(engine.directory, 'level.unverified')).length === 0,
+        () =>
+          !fs.existsSync(
+            path.join(engine.directory, 'level.unverified', String(Number.parseInt(path.basename(file), 10))),
+          ),
       )
       await assert.rejects(view.getMany([HIT]), isDamaged)
     })

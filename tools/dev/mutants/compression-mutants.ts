@@ -96,7 +96,7 @@ export const COMPRESSION_MUTANTS: readonly Mutant[] = [
     id: 'read an excised range',
     area: 'reopening',
     file: `${LEVEL}/read-verifier.ts`,
-    before: 'this.#fences.add(range)',
+    before: 'this.#fences.push(fence)',
     after: '',
     breaks: 'a replica that cannot stop yet reads nothing from an excised block',
   },

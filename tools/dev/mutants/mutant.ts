@@ -23,6 +23,7 @@ export type Area =
   | 'compression'
   | 'reopening'
   | 'data store'
+  | 'corrupt tables'
   | 'caches'
   | 'space'
   | 'room to start'
@@ -110,6 +111,10 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   ],
   compression: ['test/storage/directory/compression.core.test.ts'],
   reopening: ['test/storage/engines/level/reopener.core.test.ts'],
+  'corrupt tables': [
+    'test/storage/engines/level/read-verifier.test.ts',
+    'test/storage/integrity/running-corruption.core.test.ts',
+  ],
   'data store': [
     'test/storage/data-store/beside.core.test.ts',
     'test/storage/data-store/crash.test.ts',

@@ -13,19 +13,19 @@
  * - A get, or a bounded series of gets, keeps its snapshot, and the write gate waits for it (`write-gate.ts`).
  * - A pinned view, a backup or a Raft snapshot reads the live engine and the undo log (`undo/undo-log.ts`).
  *
- * Life cycle of a batch: it waits for the throttle, takes its turn at the write gate, saves the pre-images that open
+ * Life cycle of a batch: it waits for the throttle and the verifier, takes its turn at the write gate, saves the pre-images that open
  * snapshots need, and is written and synced.
  *
  * Failure cases:
  * - If a compaction splits a key despite the invariant, or an earlier release has, `version-repair.ts` applies.
  * - After a compaction has met a block that it cannot decode, LevelDB rejects every write until `reopener.ts` repairs
  *   it.
- * - LevelDB can silently skip corrupt data, which `read-verifier.ts` and `table-scrubber.ts` detect.
+ * - LevelDB can silently skip or copy corrupt data, which `read-verifier.ts` and `table-scrubber.ts` detect.
  * - LevelDB needs free space to open, which `startup-room.ts` makes.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
-import { assert, extended, isError } from '../../../base/index.ts'
+import { assert, extended, isError, present } from '../../../base/index.ts'
 import { DataStoreError, type ViewHolder } from '../../data-store.ts'
 import { tableBytesFor } from '../../disk/file-sizes.ts'
 import { removeOwnFiles } from '../../files/index.ts'
@@ -142,6 +142,7 @@ export class LevelKvStore implements KvStore {
     this.#batchOwner = {
       write: async (batch, keys, bytes) => {
         await throttle.admit(bytes)
+        if (verifier !== undefined) await verifier.inputsChecked()
         await this.#coordinator.write(keys, () => this.#write(() => batch._write({ sync: isTemporary !== true })))
       },
       release: (batch) => this.#reuse(batch),
@@ -158,7 +159,10 @@ export class LevelKvStore implements KvStore {
       compactionBytes: () => (this.#handle.isOpen ? topLevelBytes(this.#level) : 0) + 2 * options.writeBufferBytes,
       compactedBytes: () => this.#handle.use(() => transientTableBytes(this.#level)),
       openIndex: (directory) =>
-        LevelKvStore.open({ ...UNDO_INDEX, directory, writeBufferBytes, compression: this.compression }),
+        LevelKvStore.open(
+          { ...UNDO_INDEX, directory, writeBufferBytes, compression: this.compression },
+          this.#verifier?.forTemporary(directory),
+        ),
     })
   }
 
@@ -191,7 +195,18 @@ export class LevelKvStore implements KvStore {
     }
     // Before the engine opens, which needs free space.
     await removeOwnFiles(undoDirectory(options), { folders: [/^\d+$/, UNDO_FILE_LAYOUT] })
-    return new LevelKvStore(await open(), options, undefined, verifier)
+    if (verifier === undefined) return new LevelKvStore(await open(), options)
+    let handle: LevelHandle | undefined
+    try {
+      await verifier.tables.follow(async () => {
+        handle = await open()
+      })
+    } catch (error) {
+      await handle?.level.close()
+      await verifier.close()
+      throw error
+    }
+    return new LevelKvStore(present(handle, 'the handle that was opened'), options, undefined, verifier)
   }
 
   /** LevelDB rejects a write with this code before logging it. After any other error, the outcome is unknown. */
@@ -392,6 +407,9 @@ export class LevelKvStore implements KvStore {
           if ((await newestLog()) > before) return
       })
       await compaction
+      // The links of the inputs keep their space in use.
+      await this.#verifier?.tables.refresh().catch(() => {})
+      await this.#verifier?.inputsChecked()
     } catch (error) {
       throw engineError(error, action)
     }
@@ -401,7 +419,7 @@ export class LevelKvStore implements KvStore {
     const coordinator = this.#coordinator
     if (coordinator instanceof LocalCoordinator) {
       await coordinator.close()
-      await this.#reads.close()
+      await this.#reads.close().finally(() => this.#verifier?.close())
       return
     }
     // The main thread takes a closed link to mean that the handle is closed.

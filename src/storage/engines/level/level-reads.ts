@@ -70,7 +70,7 @@ export class LevelReads {
       endRead()
       if (snapshot === undefined) this.#handle.release()
     }
-    if (check !== undefined) await check(keys.map((key) => ({ start: key, end: `${key}\0` })))
+    if (check !== undefined) await check(keys)
     return values
   }
 

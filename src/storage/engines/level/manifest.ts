@@ -72,6 +72,8 @@ export class Manifest {
   async readOn(): Promise<ReadonlyMap<number, LiveTable>> {
     const name = path.basename(this.#path)
     const file = await fs.open(this.#path, 'r').catch((error: unknown) => {
+      const { code } = error as NodeJS.ErrnoException
+      if (code === 'EMFILE' || code === 'ENFILE') throw engineError(error, `open the file ${name}`)
       throw damaged(`the file ${name} cannot be read`, error)
     })
     try {
@@ -180,6 +182,7 @@ export class Manifest {
       }
     }
     // Add after deleting: a table that changes level is deleted and added in one edit.
+    if (added.some(({ level = 0 }) => level >= LEVELS)) return false
     for (const table of added) {
       this.#tables.set(table.number, table)
       this.#changed.add(table.number)

@@ -99,13 +99,13 @@ export class Reopener {
           if (loss !== undefined) throw new DataStoreError('IO_ERROR', loss.message, { cause: loss })
           await whileClosed()
           this.#excisions = scrubber.excisions
-          await scrubber.followReopening(async () => {
+          await scrubber.verifier.tables.follow(async () => {
             await open()
             // LevelDB does not sync the new CURRENT.
             await syncDirectoryAsync(directory)
           })
           // The new MANIFEST does not show earlier split keys, and the process may end before their repair.
-          if (!scrubber.hasSplitKeys) await markChecked(directory)
+          if (!scrubber.verifier.tables.hasSplitKeys) await markChecked(directory)
         },
         beforeUse,
       )

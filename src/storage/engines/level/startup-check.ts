@@ -9,8 +9,6 @@
 import { promises as fs } from 'node:fs'
 import path from 'node:path'
 import { DataStoreError } from '../../data-store.ts'
-import { diskSpaceOf } from '../../disk/disk-space.ts'
-import { tableBytesFor } from '../../disk/file-sizes.ts'
 import type { CorruptionRecord } from '../../integrity/corruption-record.ts'
 import { DATA_RANGE, hasOwnKeys } from '../../layout.ts'
 import { exciseBlocks } from './block-excision.ts'
@@ -26,8 +24,6 @@ import type { TableLinks } from './table-links.ts'
 const FIRST_USER_KEY = Buffer.from(DATA_RANGE.start)
 /** A longer information log is that of a process that ran for some time. */
 const SHORT_LOG_BYTES = 64 * 1024
-/** In table sizes: with less than `free`, up to `checked` are verified. That is a fifth and all of a disk up to 3 GiB. */
-const SHORT_DISK_TABLES = { free: 80, checked: 400 }
 
 export interface StartupCheckOptions {
   readonly directory: string
@@ -39,46 +35,28 @@ export interface StartupCheckOptions {
   readonly onFindings: (count: number) => void
 }
 
-/** Returns the tables that remain unverified, each with a link. Rejects with DAMAGED if own records are lost. */
-export async function checkAtStartup(options: StartupCheckOptions): Promise<LiveTable[]> {
+/** Rejects with DAMAGED if own records are lost. */
+export async function checkAtStartup(options: StartupCheckOptions): Promise<void> {
   const { directory, corruption, links, pace } = options
   const tables = await (await Manifest.find(directory)).readOn()
   for (const orphan of await links.orphans(tables)) {
-    const defects = await checkTable(links.fileOf(orphan), orphan, { pace, stepBytes: URGENT_STEP_BYTES })
+    const reading = { pace, stepBytes: URGENT_STEP_BYTES, skipsFilter: true }
+    const defects = await checkTable(links.fileOf(orphan), orphan, reading)
     if (defects?.length !== 0) record(options, orphan, [COMPACTED])
   }
   await links.clear()
   const checksAll = corruption.isSuspect || (await keepsAborting(directory))
-  const limitBytes = await checkLimit(options, [...tables.values()])
-  const unverified: LiveTable[] = []
   let bytes = 0
   for (const table of [...tables.values()].sort((a, b) => b.number - a.number)) {
     const file = path.join(directory, nameOf(table))
     bytes += table.bytes
-    const isDeferred = !checksAll && bytes > limitBytes && (await links.add(table))
-    if (isDeferred) unverified.push(table)
+    const isDeferred = !checksAll && bytes > options.startupCheckBytes && (await links.add([table]))
     const defects = limited((await findDefects(options, file, table, isDeferred)) ?? [whole('is missing')])
     if (defects.length === 0) continue
     record(options, table, defects)
     await exciseBlocks(file, table, defects)
   }
   corruption.setSuspect(false)
-  return unverified
-}
-
-/**
- * The link of an unverified table keeps its space in use after its compaction, and compactions can outrun the scrubber. A
- * nearly full disk has no room for that.
- */
-async function checkLimit(
-  { directory, startupCheckBytes }: StartupCheckOptions,
-  tables: readonly LiveTable[],
-): Promise<number> {
-  const isAllChecked = tables.reduce((sum, { bytes }) => sum + bytes, 0) <= startupCheckBytes
-  const disk = isAllChecked ? undefined : await diskSpaceOf(directory)
-  const tableBytes = tableBytesFor(disk?.capacityBytes)
-  if (disk === undefined || disk.availableBytes >= SHORT_DISK_TABLES.free * tableBytes) return startupCheckBytes
-  return Math.max(startupCheckBytes, SHORT_DISK_TABLES.checked * tableBytes)
 }
 
 /**

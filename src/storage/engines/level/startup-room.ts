@@ -8,7 +8,6 @@
  *    is merged on its own. Only the MANIFEST changes. Newer data stays above older data, as reads require. This is
  *    impossible once all seven levels are in use.
  * 4. Once open, the engine catches up before it is used, because a running read keeps the input of a compaction on disk.
- *    So do the links of unverified tables, which are therefore verified at once.
  *
  * A running store takes steps 2 to 4 by reopening the engine, if other files have taken the room for the merge. It cannot
  * avoid that merge, because LevelDB also compacts a table that many reads have passed, as those of a backup do. Level 0

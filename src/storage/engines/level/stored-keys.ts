@@ -1,8 +1,25 @@
 /**
- * Decodes the UTF-8 keys in LevelDB's files to engine keys. Separator keys may be truncated within a character, in
- * which case the resulting range is slightly too large.
+ * Compares the UTF-8 keys in LevelDB's files, and decodes them to engine keys. Separator keys may be truncated within a
+ * character, in which case the resulting range is slightly too large.
  */
 import type { EngineKey, EngineRange } from '../../kv-store.ts'
+
+/** Like `Buffer.prototype.compare`, whose call costs more than the comparison of short keys. */
+export function compareKeys(
+  key: Uint8Array,
+  other: Uint8Array,
+  otherStart = 0,
+  otherEnd: number = other.length,
+  keyStart = 0,
+  keyEnd: number = key.length,
+): number {
+  const length = Math.min(keyEnd - keyStart, otherEnd - otherStart)
+  for (let i = 0; i < length; i++) {
+    const difference = (key[keyStart + i] as number) - (other[otherStart + i] as number)
+    if (difference !== 0) return difference
+  }
+  return keyEnd - keyStart - (otherEnd - otherStart)
+}
 
 /** A range that covers (after, upTo]. An undefined `after` is unbounded. */
 export function rangeBetween(after: Uint8Array | undefined, upTo: Uint8Array): EngineRange {

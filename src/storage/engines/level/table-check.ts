@@ -2,8 +2,6 @@
  * Verifies the checksums of a LevelDB table with paced file reads. LevelDB does not verify them as configured, and
  * reports a key in a corrupt block as absent. Tables are immutable, so this can run beside the engine.
  */
-import { promises as fs } from 'node:fs'
-import type { FileHandle } from 'node:fs/promises'
 import { engineError } from '../engine-error.ts'
 import {
   type BlockHandle,
@@ -16,6 +14,7 @@ import {
   visitEntries,
 } from './block.ts'
 import type { LiveTable } from './manifest.ts'
+import { type BlockingReads, TableFile } from './table-file.ts'
 import { type IndexEntry, TableIndex } from './table-index.ts'
 
 export type Defect =
@@ -43,8 +42,13 @@ export interface CheckOptions {
   readonly select?: ((index: TableIndex) => readonly IndexEntry[]) | undefined
   /** The index from an earlier check. If given, only data blocks are read. */
   readonly index?: TableIndex | undefined
-  /** Whether an earlier check has covered the filter. */
+  /** The index from an earlier check. If given, its block is verified but not parsed again. */
+  readonly parsedIndex?: TableIndex | undefined
   readonly skipsFilter?: boolean
+  /** Receives the filter block, if it is sound. */
+  readonly onFilter?: (content: Buffer) => void
+  /** Lets short reads block the event loop. */
+  readonly blocking?: BlockingReads
   /** Overrides the read size, for a check that a caller waits for. */
   readonly stepBytes?: number
 }
@@ -60,15 +64,15 @@ export async function checkTable(
   table: LiveTable,
   options: CheckOptions,
 ): Promise<readonly Defect[] | undefined> {
-  let file: FileHandle
+  let file: TableFile
   try {
-    file = await fs.open(path, 'r')
+    file = await TableFile.open(path, options.blocking)
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
     throw engineError(error, 'open a table')
   }
   try {
-    const { size } = await file.stat()
+    const size = options.index === undefined ? await file.size() : table.bytes
     if (size !== table.bytes) return [unusable(`has ${size} bytes instead of ${table.bytes}`)]
     return await new TableCheck(file, size, options).run()
   } catch (error) {
@@ -91,12 +95,12 @@ async function visited(visit: VisitBlock, bytes: Buffer, at: number, handle: Blo
 }
 
 class TableCheck {
-  readonly #file: FileHandle
+  readonly #file: TableFile
   readonly #fileBytes: number
   readonly #options: CheckOptions
   readonly #defects: Defect[] = []
 
-  constructor(file: FileHandle, fileBytes: number, options: CheckOptions) {
+  constructor(file: TableFile, fileBytes: number, options: CheckOptions) {
     this.#file = file
     this.#fileBytes = fileBytes
     this.#options = options
@@ -107,11 +111,18 @@ class TableCheck {
     const footerAt = Math.max(0, this.#fileBytes - FOOTER_BYTES)
     const footer = decodeFooter(await this.#read(footerAt, this.#fileBytes - footerAt), this.#fileBytes)
     if (footer === undefined) return [unusable('has a damaged end')]
-    const indexBlock = await this.#readBlock(footer.index)
-    const index = indexBlock && TableIndex.parse(indexBlock, this.#fileBytes)
+    const index = await this.#readIndex(footer.index)
     if (index === undefined) return [unusable('has a damaged index')]
     if (this.#options.skipsFilter !== true) await this.#checkFilter(footer.meta)
     return await this.#checkData(index)
+  }
+
+  async #readIndex(handle: BlockHandle): Promise<TableIndex | undefined> {
+    const { parsedIndex } = this.#options
+    if (parsedIndex !== undefined)
+      return isSound(await this.#read(handle.offset, handle.bytes + TRAILER_BYTES), 0, handle) ? parsedIndex : undefined
+    const block = await this.#readBlock(handle)
+    return block && TableIndex.parse(block, this.#fileBytes)
   }
 
   async #checkFilter(meta: BlockHandle): Promise<void> {
@@ -126,7 +137,9 @@ class TableCheck {
       if (handle !== undefined) handles.push(handle)
     })
     for (const handle of handles) {
-      if ((await this.#readBlock(handle)) === undefined) this.#defects.push({ kind: 'filter', handle })
+      const filter = await this.#readBlock(handle)
+      if (filter === undefined) this.#defects.push({ kind: 'filter', handle })
+      else this.#options.onFilter?.(filter)
     }
   }
 
@@ -165,9 +178,6 @@ class TableCheck {
 
   async #read(offset: number, length: number): Promise<Buffer> {
     await this.#options.pace?.(length)
-    const bytes = Buffer.allocUnsafeSlow(length)
-    const { bytesRead } = await this.#file.read(bytes, 0, length, offset)
-    // Pad a file that was truncated meanwhile, so that it fails its checksum.
-    return bytesRead === length ? bytes : bytes.fill(0, bytesRead)
+    return await this.#file.read(offset, length)
   }
 }

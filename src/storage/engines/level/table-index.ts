@@ -1,9 +1,9 @@
-/** The index of a LevelDB table, packed into two arrays so that those of thousands of tables can be cached. */
-import { type BlockHandle, decodeHandle, INTERNAL_BYTES, visitEntries } from './block.ts'
+/** The index of a LevelDB table, packed into three arrays so that those of thousands of tables can be cached. */
+import { type BlockHandle, FOOTER_BYTES, INTERNAL_BYTES, TRAILER_BYTES } from './block.ts'
+import { compareKeys } from './stored-keys.ts'
+import { VarintReader } from './varint-reader.ts'
 
-/** The offset and length of a data block, and the end of its separator key. */
-const FIELDS = 3
-/** The heap size of an index and its two arrays, without their contents. */
+/** The heap size of an index and its arrays, without their contents. */
 const OVERHEAD_BYTES = 512
 
 /** A data block with keys from `after` to `upTo`. Versions of a boundary key can be on both sides. */
@@ -14,62 +14,81 @@ export interface IndexEntry {
 }
 
 export class TableIndex {
-  readonly #keys: Buffer
-  readonly #fields: Float64Array
+  readonly #keys: Uint8Array
+  /** The offset of each separator key, and the end of the last. */
+  readonly #keyOffsets: Uint32Array
+  /** The offset of each data block, and the end of the last. */
+  readonly #offsets: Float64Array
 
-  private constructor(keys: Buffer, fields: Float64Array) {
+  private constructor(keys: Uint8Array, keyOffsets: Uint32Array, offsets: Float64Array) {
     this.#keys = keys
-    this.#fields = fields
+    this.#keyOffsets = keyOffsets
+    this.#offsets = offsets
   }
 
-  /** Returns undefined if the index block is malformed. */
+  /**
+   * Returns undefined if the index block is malformed. Each of its entries is a restart point, so it shares no bytes
+   * with the previous key. A get may wait for this, so it allocates nothing per entry.
+   */
   static parse(block: Buffer, fileBytes: number): TableIndex | undefined {
-    const fields: number[] = []
-    let keys: Buffer = Buffer.allocUnsafe(block.length)
-    let [previous, end] = [0, 0]
-    let isValid = true
-    const isWellFormed = visitEntries(block, (key, keyBytes, value) => {
-      const handle = decodeHandle(value, fileBytes)
-      const length = Math.max(0, keyBytes - INTERNAL_BYTES)
+    const restarts = block.length < 4 ? 1 : block.readUInt32LE(block.length - 4)
+    const entriesBytes = block.length - 4 - 4 * restarts
+    if (entriesBytes < 0) return undefined
+    // A table without keys has one restart point, and an excised one none.
+    const length = entriesBytes === 0 ? 0 : restarts
+    const reader = new VarintReader(block.subarray(0, length === 0 ? 0 : entriesBytes))
+    const keys = new Uint8Array(entriesBytes)
+    const keyOffsets = new Uint32Array(length + 1)
+    const offsets = new Float64Array(length + 1)
+    for (let i = 0, previous = 0, start = 0; i < length; i++) {
+      const shared = reader.number()
+      const keyBytes = reader.number()
+      reader.number()
+      const from = reader.skip(keyBytes)
+      const offset = reader.number()
+      const blockEnd = offset + reader.number() + TRAILER_BYTES
+      if (reader.isBroken || shared !== 0 || offset !== offsets[i] || blockEnd + FOOTER_BYTES > fileBytes)
+        return undefined
+      let end = start
+      for (let at = from; at < from + keyBytes - INTERNAL_BYTES; at++) keys[end++] = block[at] as number
       // A corrupt key that breaks the order hides the keys after it.
-      if (handle === undefined || keys.compare(key, 0, length, previous, end) > 0) {
-        isValid = false
-        return
-      }
-      if (end + length > keys.length) keys = Buffer.concat([keys], 2 * (end + length))
-      previous = end
-      end += key.copy(keys, end, 0, length)
-      fields.push(handle.offset, handle.bytes, end)
-    })
-    if (!isWellFormed || !isValid) return undefined
-    // An exact copy does not retain a shared buffer pool.
-    const exact = Buffer.allocUnsafeSlow(end)
-    keys.copy(exact, 0, 0, end)
-    return new TableIndex(exact, Float64Array.from(fields))
+      if (compareKeys(keys, keys, start, end, previous, start) > 0) return undefined
+      offsets[i + 1] = blockEnd
+      keyOffsets[i + 1] = end
+      previous = start
+      start = end
+    }
+    return reader.isAtEnd ? new TableIndex(keys.slice(0, keyOffsets[length]), keyOffsets, offsets) : undefined
   }
 
   /** The number of data blocks. */
   get length(): number {
-    return this.#fields.length / FIELDS
+    return this.#offsets.length - 1
   }
 
   get memoryBytes(): number {
-    return OVERHEAD_BYTES + this.#keys.length + this.#fields.byteLength
+    return OVERHEAD_BYTES + this.#keys.length + this.#keyOffsets.byteLength + this.#offsets.byteLength
   }
 
   /** The number of leading blocks whose keys are all below `key`. */
-  blocksBelow(key: Buffer): number {
+  blocksBelow(key: Uint8Array): number {
     let low = 0
     for (let high = this.length; low < high; ) {
       const middle = (low + high) >>> 1
-      if (key.compare(this.#keys, this.#keyEnd(middle - 1), this.#keyEnd(middle)) > 0) low = middle + 1
+      if (compareKeys(key, this.#keys, this.#keyOffsets[middle], this.#keyOffsets[middle + 1]) > 0) low = middle + 1
       else high = middle
     }
     return low
   }
 
+  /** Where the block starts in the file. The block after the last one is the end of the data. */
+  offsetOf(block: number): number {
+    return this.#offsets[block] as number
+  }
+
   entry(block: number): IndexEntry {
-    const handle = { offset: this.#fields[FIELDS * block] as number, bytes: this.#fields[FIELDS * block + 1] as number }
+    const offset = this.offsetOf(block)
+    const handle = { offset, bytes: this.offsetOf(block + 1) - offset - TRAILER_BYTES }
     return { handle, after: block === 0 ? undefined : this.#key(block - 1), upTo: this.#key(block) }
   }
 
@@ -79,10 +98,6 @@ export class TableIndex {
   }
 
   #key(block: number): Uint8Array {
-    return this.#keys.subarray(this.#keyEnd(block - 1), this.#keyEnd(block))
-  }
-
-  #keyEnd(block: number): number {
-    return block < 0 ? 0 : (this.#fields[FIELDS * block + 2] as number)
+    return this.#keys.subarray(this.#keyOffsets[block], this.#keyOffsets[block + 1])
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Hard links to the tables that are not verified yet. A compaction copies corrupt data under a valid checksum and
- * deletes its input, so the link preserves the only evidence. Each link is named after its table's number.
+ * Hard links to the tables of an open engine. A compaction copies corrupt data under a valid checksum and deletes its
+ * input, so the link preserves the only evidence, also through a crash. Each link is named after its table's number.
  */
 import { promises as fs } from 'node:fs'
 import path from 'node:path'
@@ -8,7 +8,7 @@ import { removeOwnFiles } from '../../files/index.ts'
 import { DATA_RANGE } from '../../layout.ts'
 import { type LiveTable, nameOf } from './manifest.ts'
 
-const LINK_NAME = /^\d+$/
+export const LINK_NAME: RegExp = /^\d+$/
 
 export class TableLinks {
   readonly #engine: string
@@ -23,21 +23,26 @@ export class TableLinks {
     return path.join(this.#directory, String(number))
   }
 
-  /** Returns false if the link cannot be created, as on a file system without hard links. */
-  add(table: LiveTable): Promise<boolean> {
-    return fs
-      .mkdir(this.#directory, { recursive: true })
-      .then(() => fs.link(path.join(this.#engine, nameOf(table)), this.fileOf(table)))
-      .then(
-        () => true,
-        () => false,
-      )
+  /**
+   * Returns false if a link is missing afterwards: the table has been compacted already, or the file system has no hard
+   * links.
+   */
+  async add(tables: readonly LiveTable[]): Promise<boolean> {
+    if (tables.length > 0) await fs.mkdir(this.#directory).catch(exists)
+    let hasAll = true
+    for (const table of tables) {
+      const linked = fs.link(path.join(this.#engine, nameOf(table)), this.fileOf(table))
+      if (!(await linked.then(() => true, exists))) hasAll = false
+    }
+    return hasAll
   }
 
-  async remove(table: LiveTable): Promise<void> {
-    await fs.unlink(this.fileOf(table)).catch(() => {
-      // The next start removes a leftover link.
-    })
+  async remove(tables: readonly LiveTable[]): Promise<void> {
+    for (const table of tables) {
+      await fs.unlink(this.fileOf(table)).catch(() => {
+        // The next start removes a leftover link.
+      })
+    }
   }
 
   /** Returns the linked tables that the engine has deleted. Their key ranges are no longer known. */
@@ -52,7 +57,16 @@ export class TableLinks {
     return orphans
   }
 
+  /** Removes the folder if no link is left. */
+  removeFolder(): Promise<void> {
+    return fs.rmdir(this.#directory).catch(() => {})
+  }
+
   clear(): Promise<void> {
     return removeOwnFiles(this.#directory, { files: LINK_NAME })
   }
+}
+
+function exists(error: NodeJS.ErrnoException): boolean {
+  return error.code === 'EEXIST'
 }

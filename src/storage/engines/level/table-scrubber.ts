@@ -1,14 +1,13 @@
 /**
- * The LevelDB scrubber. It verifies tables in the background, unchecked ones first, and `ReadVerifier` protects reads
- * until then. It reads the files directly, because the engine reports unreadable keys as absent. Once all affected
- * replicas have stopped, corrupt blocks are replaced with empty ones, and the replicas are rebuilt from peers.
+ * The LevelDB scrubber. It verifies tables in the background, unchecked ones first, and contains the corruption that it or
+ * `ReadVerifier` finds. It reads the files directly, because the engine reports unreadable keys as absent. Once all
+ * affected replicas have stopped, corrupt blocks are replaced with empty ones, and the replicas are rebuilt from peers.
  *
  * Blocks with the data store's own records cannot be excised, because older versions could resurface. An engine with
  * such corruption is not opened again.
  */
-import { existsSync, type FSWatcher, promises as fs, statSync, truncateSync, watch } from 'node:fs'
-import path from 'node:path'
-import { alignedDelayMs, type Clock, SerialQueue } from '../../../base/index.ts'
+import { promises as fs } from 'node:fs'
+import { alignedDelayMs, type Clock } from '../../../base/index.ts'
 import { DataStoreError, type KeyRange, type ScrubStats } from '../../data-store.ts'
 import type { CorruptionRecord } from '../../integrity/corruption-record.ts'
 import type { Scrubber, ScrubberHooks } from '../../integrity/scrubber.ts'
@@ -17,13 +16,12 @@ import type { EngineRange } from '../../kv-store.ts'
 import { rangesOf, userPart } from '../../layout.ts'
 import { engineError } from '../engine-error.ts'
 import { exciseBlocks } from './block-excision.ts'
-import { type LiveTable, Manifest, nameOf } from './manifest.ts'
-import { ReadVerifier } from './read-verifier.ts'
+import { type LiveTable, type Manifest, nameOf } from './manifest.ts'
+import { type ReadCheck, ReadVerifier } from './read-verifier.ts'
 import { RecordCheck } from './record-check.ts'
 import { checkAtStartup } from './startup-check.ts'
 import { checkTable, type Defect, type Pace, URGENT_STEP_BYTES } from './table-check.ts'
 import { COMPACTED, describe, limited, overlaps, searchOrder, whole } from './table-findings.ts'
-import { TableLinks } from './table-links.ts'
 
 export interface TableScrubberOptions {
   /** The engine's own directory. */
@@ -53,15 +51,12 @@ export class TableScrubber implements Scrubber {
   /** Ranges in which a read found corruption, and their tables. */
   #examined: EngineRange[] = []
   readonly #urgent = new Set<number>()
-  readonly #links: TableLinks
-  #verifier: ReadVerifier | undefined
-  /** Tables that were compacted before their first check. */
-  readonly #compacted = new Set<LiveTable>()
-  #manifest: Manifest | undefined
-  #tables: ReadonlyMap<number, LiveTable> = new Map()
-  readonly #manifestReads = new SerialQueue()
+  #verifier: ReadVerifier
+  /** The tables that the schedule has yet to add or forget. */
+  readonly #changed = new Set<number>()
   #hooks: ScrubberHooks | undefined
-  #watcher: FSWatcher | undefined
+  /** The reports of corrupt inputs that wait for `start`. */
+  readonly #unreported: ((hooks: ScrubberHooks) => void)[] = []
   #wake: (() => void) | undefined
   #stopped = false
   #bytesPerSecond = 0
@@ -74,13 +69,17 @@ export class TableScrubber implements Scrubber {
 
   constructor(options: TableScrubberOptions) {
     this.#options = options
-    this.#links = new TableLinks(options.directory)
+    this.#verifier = this.#createVerifier()
     this.#schedule = new ScrubSchedule(Math.floor(options.clock.wallMs()))
   }
 
-  /** Set by `prepare`. */
-  get verifier(): ReadVerifier | undefined {
+  /** Replaced by `prepare`. The engine that is opened with it closes it. */
+  get verifier(): ReadVerifier {
     return this.#verifier
+  }
+
+  get #tables(): ReadonlyMap<number, LiveTable> {
+    return this.#verifier.tables.live
   }
 
   get stats(): ScrubStats {
@@ -94,38 +93,45 @@ export class TableScrubber implements Scrubber {
     return this.#excisions
   }
 
-  /** Whether a compaction has split a key since the start. */
-  get hasSplitKeys(): boolean {
-    return this.#manifest?.hasSplitKeys === true
-  }
-
   /** Returns the previous list if the MANIFEST is unreadable, which scrubbing reports. */
   async listTables(): Promise<LiveTable[]> {
     return [...(await this.#readTables().catch(() => this.#tables)).values()]
   }
 
   async prepare(): Promise<void> {
-    this.#verifier = undefined
-    const isNew = !(await hasEngine(this.#options.directory))
-    if (isNew) await this.#links.clear()
+    this.#unreported.length = 0
+    this.#verifier = this.#createVerifier()
+    const { links } = this.#verifier.tables
+    if (!(await hasEngine(this.#options.directory))) return await links.clear()
     const onFindings = (count: number): void => {
       this.#findings += count
     }
-    const pace: Pace = (bytes) => this.#pace(bytes, 0)
-    const unverified = isNew ? [] : await checkAtStartup({ ...this.#options, links: this.#links, pace, onFindings })
-    this.#verifier = new ReadVerifier(unverified, this.#links, ({ number }) => {
+    await checkAtStartup({ ...this.#options, links, pace: (bytes) => this.#pace(bytes, 0), onFindings })
+  }
+
+  #createVerifier(): ReadVerifier {
+    const suspect = ({ number }: LiveTable): void => {
       this.#urgent.add(number)
       this.#wake?.()
+    }
+    return new ReadVerifier(this.#options.directory, this.#options.clock, {
+      changed: (numbers, manifest) => this.#onChanged(numbers, manifest),
+      truncated: suspect,
+      suspect,
+      corruptInput: async (extent) => {
+        const hooks = this.#hooks ?? (await new Promise<ScrubberHooks>((resolve) => this.#unreported.push(resolve)))
+        await this.#containCompacted(extent, hooks)
+      },
     })
   }
 
-  async verify(ranges: readonly EngineRange[]): Promise<void> {
-    await this.#verifier?.begin()?.(ranges)
+  beginRead(): ReadCheck {
+    return this.#verifier.begin()
   }
 
   start(hooks: ScrubberHooks): void {
     this.#hooks = hooks
-    this.#watch()
+    for (const report of this.#unreported.splice(0)) report(hooks)
     const walk = this.#walk(hooks).catch((error: unknown) => {
       if (!isDamage(error)) throw error
       // The running engine does not need the MANIFEST, but the next open does.
@@ -149,15 +155,8 @@ export class TableScrubber implements Scrubber {
 
   async stop(): Promise<void> {
     this.#stopped = true
-    this.#watcher?.close()
     this.#wake?.()
     await Promise.all(this.#work)
-  }
-
-  /** Keeps only the links of compacted tables, which the next start verifies. */
-  async engineClosed(): Promise<void> {
-    for (const table of this.#verifier?.tables ?? [])
-      if (existsSync(this.#fileOf(table))) await this.#links.remove(table)
   }
 
   /**
@@ -174,13 +173,11 @@ export class TableScrubber implements Scrubber {
       const findings = defects.map((defect) => describe(table, defect))
       // A disk that drops the excision must not cause an endless loop.
       if (findings.some(({ isOwn }) => isOwn) || this.#repairedAt.has(table.number)) return undefined
-      const repairs = findings.map(({ reason, keys, loss }) => {
+      for (const { reason, keys, loss } of findings) {
         this.#findings++
         hooks.found(reason)
-        const contained = loss === undefined ? Promise.resolve() : hooks.record(loss)
-        return this.#verifier?.fence(keys, contained) ?? contained
-      })
-      this.#release(table, defects, repairs)
+        this.#track(this.#verifier.fence(keys, loss === undefined ? Promise.resolve() : hooks.record(loss)))
+      }
       return async () => {
         await this.#excise(table, defects, hooks)
         this.#repairedAt.set(table.number, this.#excisions)
@@ -189,44 +186,22 @@ export class TableScrubber implements Scrubber {
     return undefined
   }
 
-  /** Runs `open` for the closed engine, which replaces its MANIFEST. */
-  async followReopening(open: () => Promise<void>): Promise<void> {
-    await this.#readTables()
-    await this.#manifestReads.run(async () => {
-      await open()
-      await this.#manifest?.follow()
-    })
-    await this.#readTables()
-  }
-
-  /** Serialises the incremental reads of the MANIFEST. */
   async #readTables(): Promise<ReadonlyMap<number, LiveTable>> {
-    await this.#manifestReads.run(async () => {
-      this.#manifest ??= await Manifest.find(this.#options.directory)
-      this.#tables = await this.#manifest.readOn()
-      if (this.#hooks === undefined || this.#stopped) return
-      const splitKeys = this.#manifest.takeSplitKeys()
-      if (splitKeys.length > 0) this.#track(this.#hooks.repairSplitKeys(splitKeys))
-    })
+    await this.#verifier.tables.refresh()
     return this.#tables
   }
 
+  /** A split key is repaired at once, before its next compaction. */
+  #onChanged(numbers: ReadonlySet<number>, manifest: Manifest): void {
+    for (const number of numbers) this.#changed.add(number)
+    if (this.#hooks === undefined || this.#stopped) return
+    const splitKeys = manifest.takeSplitKeys()
+    if (splitKeys.length > 0) this.#track(this.#hooks.repairSplitKeys(splitKeys))
+  }
+
   async #walk(hooks: ScrubberHooks): Promise<void> {
-    // The engine may have compacted tables while it opened, which its new MANIFEST does not mention.
-    await this.#readTables()
-    this.#update(this.#verifier?.tables.map(({ number }) => number) ?? [])
     while (!this.#stopped) {
-      await this.#readTables()
-      this.#update(this.#manifest?.takeChanged() ?? [])
-      this.#markExamined()
-      const [compacted] = this.#compacted
-      const table = compacted ?? this.#due(hooks)
-      if (table === undefined) {
-        await this.#sleep(alignedDelayMs(this.#options.clock, IDLE_MS))
-        continue
-      }
-      const scrubbed = table === compacted ? this.#scrubCompacted(table, hooks) : this.#scrubTable(table, hooks)
-      await scrubbed.catch((error: unknown) => {
+      await this.#scrubNext(hooks).catch((error: unknown) => {
         if (!(error instanceof DataStoreError) || error.code === 'DAMAGED' || this.#stopped) throw error
         // A transient error, such as too many open files. The table stays due.
         return this.#sleep(IDLE_MS)
@@ -234,24 +209,22 @@ export class TableScrubber implements Scrubber {
     }
   }
 
-  /** Visits only the tables that have changed, because a large store has a hundred thousand. */
-  #update(changed: ReadonlySet<number> | readonly number[]): void {
-    this.#schedule.update(this.#tables, this.#options.clock.nowMs(), changed)
-    for (const number of changed) if (!this.#tables.has(number)) this.#recordCompacted(number)
-    for (const number of this.#urgent) if (!this.#tables.has(number)) this.#urgent.delete(number)
+  async #scrubNext(hooks: ScrubberHooks): Promise<void> {
+    const tables = await this.#readTables()
+    // Only the tables that have changed, because a large store has a hundred thousand.
+    this.#schedule.update(tables, this.#options.clock.nowMs(), this.#changed)
+    this.#changed.clear()
+    for (const number of this.#urgent) if (!tables.has(number)) this.#urgent.delete(number)
+    this.#markExamined()
+    const table = this.#due(hooks)
+    if (table === undefined) await this.#sleep(alignedDelayMs(this.#options.clock, IDLE_MS))
+    else await this.#scrubTable(table, hooks)
   }
 
   #markExamined(): void {
     if (this.#examined.length === 0) return
     for (const table of this.#tables.values()) if (overlaps(table, this.#examined)) this.#urgent.add(table.number)
     this.#examined = []
-  }
-
-  #recordCompacted(number: number): void {
-    const table = this.#verifier?.markCompacted(number)
-    if (table === undefined) return
-    this.#compacted.add(table)
-    this.#wake?.()
   }
 
   /** Urgent tables come first. */
@@ -279,30 +252,28 @@ export class TableScrubber implements Scrubber {
       if (defects !== undefined) this.#foundCompacted(table, hooks)
       return
     }
+    // A read may have used an index from before an excision.
+    if (isUrgent) this.#verifier.forget(table)
     this.#schedule.recordCheck(table.number, this.#options.clock.nowMs())
     this.#urgent.delete(table.number)
     this.#found(table, limited(defects ?? [whole('is missing')]), hooks, isRepaired)
     for (const keys of records?.suspects ?? []) await this.#suspect(keys, table, hooks)
   }
 
-  async #scrubCompacted(table: LiveTable, hooks: ScrubberHooks): Promise<void> {
-    const pace: Pace = (bytes) => this.#pace(bytes, 0)
-    const defects = await checkTable(this.#links.fileOf(table), table, { pace, stepBytes: URGENT_STEP_BYTES })
-    this.#compacted.delete(table)
-    if (defects === undefined || defects.length === 0) this.#release(table, [], [])
-    else this.#foundCompacted(table, hooks)
+  /** The verifier finds it too, unless the table has no link. */
+  #foundCompacted(table: LiveTable, hooks: ScrubberHooks): void {
+    this.#track(this.#verifier.fence(describe(table, COMPACTED).keys, this.#containCompacted(table, hooks)))
   }
 
-  #foundCompacted(table: LiveTable, hooks: ScrubberHooks): void {
-    const { reason, loss } = describe(table, COMPACTED)
+  async #containCompacted(extent: LiveTable, hooks: ScrubberHooks): Promise<void> {
+    if (this.#stopped) throw new DataStoreError('CLOSED', 'the data store is closing')
+    const { reason, loss } = describe(extent, COMPACTED)
     this.#findings++
     hooks.found(reason)
-    this.#release(table, [COMPACTED], loss === undefined ? [] : [hooks.settle(loss)])
-  }
-
-  #release(table: LiveTable, defects: readonly Defect[], repairs: readonly Promise<void>[]): void {
-    for (const repair of repairs) this.#track(repair)
-    if (this.#verifier !== undefined) this.#track(this.#verifier.release(table, defects, Promise.all(repairs)))
+    if (loss === undefined) return
+    const settled = hooks.settle(loss)
+    this.#track(settled)
+    await settled
   }
 
   /** Confirms a corrupt record in a valid block. There is no block to excise. */
@@ -315,8 +286,8 @@ export class TableScrubber implements Scrubber {
   }
 
   #found(table: LiveTable, defects: readonly Defect[], hooks: ScrubberHooks, isRepaired: () => boolean): void {
-    const repairs = defects.map((defect) => {
-      const { isOwn, reason, loss } = describe(table, defect)
+    for (const defect of defects) {
+      const { isOwn, reason, keys, loss } = describe(table, defect)
       this.#findings++
       hooks.found(
         isOwn
@@ -324,46 +295,26 @@ export class TableScrubber implements Scrubber {
           : reason,
       )
       const settled = loss === undefined ? Promise.resolve() : hooks.settle(loss)
-      return isOwn ? settled : settled.then(() => (isRepaired() ? undefined : this.#excise(table, [defect], hooks)))
-    })
-    this.#release(table, defects, repairs)
+      const repaired = isOwn
+        ? settled
+        : settled.then(() => (isRepaired() ? undefined : this.#excise(table, [defect], hooks)))
+      this.#track(this.#verifier.fence(keys, repaired))
+    }
   }
 
   async #excise(table: LiveTable, defects: readonly Defect[], hooks: ScrubberHooks): Promise<void> {
     if (this.#stopped) throw new DataStoreError('CLOSED', 'the data store is closing')
     if ((await this.#readTables()).has(table.number)) await exciseBlocks(this.#fileOf(table), table, defects)
     else this.#foundCompacted(table, hooks)
+    this.#verifier.forget(table)
     this.#excisions++
-  }
-
-  /**
-   * Immediately restores the length of a truncated table, because reading a memory-mapped file past its end kills the
-   * process. Also reads each change of the MANIFEST at once, to repair a split key before its next compaction.
-   */
-  #watch(): void {
-    try {
-      this.#watcher = watch(this.#options.directory, { persistent: false }, (_, name) => {
-        if (name?.startsWith('MANIFEST') === true && !this.#stopped) this.#track(this.#readTables())
-        const table = this.#tables.get(Number.parseInt(name ?? '', 10))
-        if (table === undefined || name !== nameOf(table) || this.#stopped) return
-        const size = statSync(this.#fileOf(table), { throwIfNoEntry: false })?.size
-        if (size === undefined) this.#recordCompacted(table.number)
-        if (size === undefined || size >= table.bytes) return
-        truncateSync(this.#fileOf(table), table.bytes)
-        this.#urgent.add(table.number)
-        this.#wake?.()
-      })
-      this.#watcher.on('error', () => this.#watcher?.close())
-    } catch {
-      // Without file watching, the background pass detects it.
-    }
   }
 
   async #pace(bytes: number, weight: number): Promise<void> {
     this.#bytes += bytes
     const { clock } = this.#options
     // Do not pause while urgent work is waiting.
-    if (weight > 0 && this.#urgent.size === 0 && this.#compacted.size === 0 && this.#examined.length === 0) {
+    if (weight > 0 && this.#urgent.size === 0 && this.#examined.length === 0) {
       const idlePauseMs = (1000 * weight * bytes) / Math.max(1, this.#bytesPerSecond)
       const pauseMs = idlePauseMs + Math.min(idlePauseMs, LATENESS_FACTOR * this.#lateMs)
       const dueMs = clock.nowMs() + pauseMs + TIMER_MS
@@ -397,7 +348,7 @@ export class TableScrubber implements Scrubber {
   }
 
   #fileOf(table: LiveTable): string {
-    return path.join(this.#options.directory, nameOf(table))
+    return this.#verifier.tables.fileOf(table)
   }
 }
 

@@ -29,14 +29,17 @@ export class VarintReader {
     return 0
   }
 
+  /** Passes over the next bytes, and returns their offset. */
+  skip(length: number): number {
+    const from = this.#at
+    if (from + length > this.#bytes.length) this.#isBroken = true
+    if (!this.#isBroken) this.#at = from + length
+    return from
+  }
+
   /** Returns a view of the next bytes. */
   take(length: number): Uint8Array {
-    const from = this.#at
-    if (this.#isBroken || from + length > this.#bytes.length) {
-      this.#isBroken = true
-      return this.#bytes.subarray(0, 0)
-    }
-    this.#at = from + length
+    const from = this.skip(length)
     return this.#bytes.subarray(from, this.#at)
   }
 

@@ -1,15 +1,17 @@
-/** The cost of verifying reads after a restart, and the packed table index that it depends on. */
+/** The cost of verifying reads, and the table index and filter that it depends on. */
 import assert from 'node:assert/strict'
-import { promises as fs } from 'node:fs'
+import syncFs, { promises as fs } from 'node:fs'
 import path from 'node:path'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { ClassicLevel } from 'classic-level'
 import { crc32c } from '../../../../src/storage/engines/level/crc32c.ts'
 import { Manifest, nameOf } from '../../../../src/storage/engines/level/manifest.ts'
-import { ReadVerifier } from '../../../../src/storage/engines/level/read-verifier.ts'
+import { ReadVerifier, TRUST_MS } from '../../../../src/storage/engines/level/read-verifier.ts'
 import { checkTable } from '../../../../src/storage/engines/level/table-check.ts'
+import { BlockingReads, TableFile } from '../../../../src/storage/engines/level/table-file.ts'
+import { filterHash, mayContain } from '../../../../src/storage/engines/level/table-filter.ts'
 import type { TableIndex } from '../../../../src/storage/engines/level/table-index.ts'
-import { TableLinks } from '../../../../src/storage/engines/level/table-links.ts'
+import { testClock } from '../../../support/clocks/real-clock.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 
 /** As many as a full table has. */
@@ -18,10 +20,10 @@ const BLOCKS = 256
 const keyOf = (i: number): string => `${'prefix/'.repeat(3)}${String(i).padStart(4, '0')}`
 
 /** Writes one table with one record per block. */
-async function writeTable() {
+async function writeTable(key = keyOf, valueBytes = 1024) {
   const directory = path.join(temporaryDirectory(), 'level')
   const db = new ClassicLevel(directory, { blockSize: 1024, compression: false })
-  for (let i = 0; i < BLOCKS; i++) await db.put(keyOf(i), 'v'.repeat(1024))
+  for (let i = 0; i < BLOCKS; i++) await db.put(key(i), 'v'.repeat(valueBytes))
   await db.compactRange('\0', '~')
   await db.close()
   const manifest = await Manifest.find(directory)
@@ -54,30 +56,86 @@ test('an index locates the block of each key', async () => {
   assert.equal(index.blocksBelow(Buffer.from('~')), BLOCKS)
 })
 
-test('a verified block is not read again in a store of ten gigabytes', async (t) => {
-  const { directory, table, file } = await writeTable()
-  const links = new TableLinks(directory)
-  t.mock.method(links, 'fileOf', () => file)
-  const tables = Array.from({ length: 1_600 }, (_, number) => ({ ...table, number }))
-  const verify = new ReadVerifier(tables, links, () => assert.fail('a defect')).begin()
-  const open = t.mock.method(fs, 'open')
-  for (let round = 0; round < 2; round++) await verify?.([{ start: keyOf(7), end: `${keyOf(7)}\0` }])
-  assert.equal(open.mock.callCount(), tables.length)
+test('the filter admits every key of a table, and few others', async () => {
+  // All lengths modulo four, with bytes that are negative as signed characters.
+  const key = (i: number): string => `${String(i).padStart(3, '0')}${'x'.repeat(i % 4)}\xe9`
+  const { table, file } = await writeTable(key, 100)
+  const found: { filter?: Buffer; index?: TableIndex } = {}
+  await checkTable(file, table, {
+    onFilter: (filter) => Object.assign(found, { filter }),
+    select: (index) => Object.assign(found, { index }).index.entries(),
+  })
+  const { filter = assert.fail('no filter'), index = assert.fail('no index') } = found
+  const admits = (text: string): boolean =>
+    mayContain(filter, index.offsetOf(index.blocksBelow(Buffer.from(text))), filterHash(Buffer.from(text)))
+  const keys = Array.from({ length: BLOCKS }, (_, i) => key(i))
+  assert.equal(keys.filter(admits).length, BLOCKS)
+  assert.ok(keys.filter((each) => admits(`${each}?`)).length < BLOCKS / 20)
+})
+
+async function verifierOf(t: TestContext, directory: string, clock = { ...testClock, nowMs: () => 0 }) {
+  const verifier = new ReadVerifier(directory, clock)
+  t.after(() => verifier.close())
+  await verifier.tables.refresh()
+  return verifier.begin()
+}
+
+test('a check is trusted for some seconds, and a get reads no block that the filter excludes', async (t) => {
+  const { directory } = await writeTable()
+  let nowMs = 0
+  const verify = await verifierOf(t, directory, { ...testClock, nowMs: () => nowMs })
+  const read = t.mock.method(TableFile.prototype, 'read')
+  const readsOf = async (key: string): Promise<number> => {
+    read.mock.resetCalls()
+    await verify([key])
+    return read.mock.callCount()
+  }
+  // The footer, the index, the metaindex, the filter and the block.
+  assert.equal(await readsOf(keyOf(7)), 5)
+  nowMs = TRUST_MS - 1
+  assert.deepEqual([await readsOf(keyOf(7)), await readsOf(keyOf(70)), await readsOf(`${keyOf(99)}?`)], [0, 1, 0])
+  nowMs = TRUST_MS
+  assert.deepEqual([await readsOf(keyOf(7)), await readsOf(keyOf(70))], [5, 1])
 })
 
 test('a get passes the check of a long range, which still finds a defect in its last block', async (t) => {
-  const { directory, table, file } = await writeTable()
+  const { directory, file } = await writeTable(keyOf, 16 * 1024)
   const content = await fs.readFile(file)
   content[content.lastIndexOf('vvvvvvvv')] = 0
   await fs.writeFile(file, content)
-  const links = new TableLinks(directory)
-  t.mock.method(links, 'fileOf', () => file)
-  const onDefect = t.mock.fn()
-  const verify = new ReadVerifier([table], links, onDefect).begin() ?? assert.fail('nothing to verify')
+  const verify = await verifierOf(t, directory)
+  const ended: string[] = []
   const scan = assert.rejects(verify([{ start: keyOf(0), end: '~' }]), { code: 'DAMAGED' })
-  await verify([{ start: keyOf(200), end: `${keyOf(200)}\0` }])
-  assert.equal(onDefect.mock.callCount(), 0, 'the get waited for the whole range')
-  await scan
+  await Promise.all([scan.then(() => ended.push('scan')), verify([keyOf(200)]).then(() => ended.push('get'))])
+  assert.deepEqual(ended, ['get', 'scan'])
+})
+
+test('a check waits for a free file descriptor', async (t) => {
+  const { directory } = await writeTable()
+  const verify = await verifierOf(t, directory)
+  const open = t.mock.method(TableFile, 'open')
+  open.mock.mockImplementationOnce(() => Promise.reject(Object.assign(new Error('too many'), { code: 'EMFILE' })))
+  await verify([keyOf(7)])
+  assert.equal(open.mock.callCount(), 3)
+})
+
+test('reads leave the event loop for a while after a slow one', async (t) => {
+  const { file } = await writeTable()
+  let nowMs = 0
+  const table = await TableFile.open(file, new BlockingReads({ ...testClock, nowMs: () => nowMs }))
+  t.after(() => table.close())
+  const { readSync } = syncFs
+  const slowRead = t.mock.method(syncFs, 'readSync', (...call: Parameters<typeof readSync>) => {
+    nowMs += 10
+    return readSync(...call)
+  })
+  const counts: number[] = []
+  for (const idleMs of [0, 0, 100, 100]) {
+    nowMs += idleMs
+    assert.ok((await table.read(0, 100)).includes(keyOf(0)))
+    counts.push(slowRead.mock.callCount())
+  }
+  assert.deepEqual(counts, [1, 1, 1, 2])
 })
 
 test('the manifest reports each added or deleted table once', async () => {

@@ -100,10 +100,13 @@ function descriptors(pid: number | undefined): number {
 }
 
 function directoryMib(directory: string): number {
-  const sizes = readdirSync(directory, { recursive: true, encoding: 'utf8' }).map(
-    (file) => statSync(path.join(directory, file), { throwIfNoEntry: false })?.size ?? 0,
-  )
-  return sizes.reduce((sum, size) => sum + size, 0) / 2 ** 20
+  // A table and its hard link count once.
+  const sizes = new Map<number, number>()
+  for (const file of readdirSync(directory, { recursive: true, encoding: 'utf8' })) {
+    const stats = statSync(path.join(directory, file), { throwIfNoEntry: false })
+    if (stats !== undefined) sizes.set(stats.ino, stats.size)
+  }
+  return [...sizes.values()].reduce((sum, size) => sum + size, 0) / 2 ** 20
 }
 
 export class Soak {

@@ -20,6 +20,7 @@ import { ENGINE_FILE, type FolderLayout, openFile } from '../../../files/index.t
 import { ChecksummedKvStore } from '../../../integrity/checksummed-kv-store.ts'
 import type { EngineKey, EngineRange, KvStore } from '../../../kv-store.ts'
 import type { Compression } from '../../table-compression.ts'
+import { LINK_NAME } from '../table-links.ts'
 import { gapAround } from './current-values.ts'
 import type { PreImage, PreImagePage } from './pre-images.ts'
 import { encodeBlocks, readValues, type ValueBlocks, type ValueLocation } from './value-blocks.ts'
@@ -43,7 +44,10 @@ export interface Overwrite {
 
 export type OpenIndex = (directory: string) => Promise<KvStore>
 
-export const UNDO_FILE_LAYOUT: FolderLayout = { files: /^values$/, folders: [/^index$/, { files: ENGINE_FILE }] }
+/** The index, and the links of its tables. */
+const INDEX_LAYOUT = { files: new RegExp(`${ENGINE_FILE.source}|${LINK_NAME.source}`) }
+
+export const UNDO_FILE_LAYOUT: FolderLayout = { files: /^values$/, folders: [/^index(\.unverified)?$/, INDEX_LAYOUT] }
 
 export class UndoFile {
   readonly #index: KvStore

@@ -1,0 +1,199 @@
+/**
+ * The live tables of an open LevelDB database. It follows the MANIFEST, links each new table (`table-links.ts`), and finds
+ * the tables that overlap a key range. A watcher reports each edit at once. Without one, the users of the set refresh it.
+ */
+import { existsSync, type FSWatcher, statSync, truncateSync, watch } from 'node:fs'
+import path from 'node:path'
+import { type Clock, partitionPoint, SerialQueue } from '../../../base/index.ts'
+import { DataStoreError } from '../../data-store.ts'
+import { LEVELS, type LiveTable, Manifest, nameOf } from './manifest.ts'
+import { compareKeys } from './stored-keys.ts'
+import { TableLinks } from './table-links.ts'
+
+/** How old the list may be when a read relies on it. A table that it lacks is younger than that. */
+const FRESH_MS = 2_000
+
+/** `[start, end)` in the bytes stored on disk. */
+export interface Span {
+  readonly start: Uint8Array
+  readonly end: Uint8Array
+}
+
+export interface TableEvents {
+  /** These tables have been added, moved or deleted. */
+  changed(numbers: ReadonlySet<number>, manifest: Manifest): void
+  /** Compactions have replaced these tables. */
+  compacted(tables: readonly LiveTable[]): void
+  /** The file has been truncated, and padded to its length again. */
+  truncated(table: LiveTable): void
+}
+
+export class TableSet {
+  readonly links: TableLinks
+  readonly #directory: string
+  readonly #clock: Clock
+  readonly #events: TableEvents
+  readonly #live = new Map<number, LiveTable>()
+  /** In key order. Only the tables of level 0 overlap. */
+  readonly #levels = Array.from({ length: LEVELS }, (): LiveTable[] => [])
+  readonly #reads = new SerialQueue()
+  #manifest: Manifest | undefined
+  /** A refresh that has not started, and that further callers can share. */
+  #queued: Promise<void> | undefined
+  #refreshedMs = Number.NEGATIVE_INFINITY
+  #watcher: FSWatcher | undefined
+  #isAbandoned = false
+
+  constructor(directory: string, clock: Clock, events: TableEvents) {
+    this.links = new TableLinks(directory)
+    this.#directory = directory
+    this.#clock = clock
+    this.#events = events
+  }
+
+  get live(): ReadonlyMap<number, LiveTable> {
+    return this.#live
+  }
+
+  get hasSplitKeys(): boolean {
+    return this.#manifest?.hasSplitKeys === true
+  }
+
+  /** Whether the MANIFEST is corrupt or missing. The engine runs on, but the list is no longer current. */
+  get isAbandoned(): boolean {
+    return this.#isAbandoned
+  }
+
+  fileOf(table: LiveTable): string {
+    return path.join(this.#directory, nameOf(table))
+  }
+
+  /** Reads the new edits. Rejects with DAMAGED if the MANIFEST is corrupt or missing. */
+  refresh(): Promise<void> {
+    this.#queued ??= this.#reads.run(() => {
+      this.#queued = undefined
+      return this.#readEdits()
+    })
+    return this.#queued
+  }
+
+  /** Returns undefined if the list is recent enough. The scrubber reports a corrupt MANIFEST. */
+  ensureFresh(): Promise<void> | undefined {
+    if (this.#isAbandoned || this.#clock.nowMs() - this.#refreshedMs < FRESH_MS) return undefined
+    return this.refresh().catch((error: unknown) => {
+      if (!this.#isAbandoned) throw error
+    })
+  }
+
+  /** Runs `open` for the closed engine, which replaces its MANIFEST and may compact at once. */
+  follow(open: () => Promise<void>): Promise<void> {
+    return this.#reads.run(async () => {
+      if (existsSync(path.join(this.#directory, 'CURRENT'))) await this.#readEdits()
+      await open()
+      await this.#manifest?.follow()
+      this.#watcher ??= this.#watch()
+      await this.#readEdits()
+    })
+  }
+
+  /** Calls `visit` for each table that may have keys in the span. */
+  overlapping<Wanted extends Span>(span: Wanted, visit: (table: LiveTable, span: Wanted) => void): void {
+    for (let level = 0; level < LEVELS; level++) {
+      const tables = this.#levels[level] as LiveTable[]
+      for (let i = level === 0 ? 0 : partitionPoint(tables, span.start, endsBefore); i < tables.length; i++) {
+        const table = tables[i] as LiveTable
+        if (!startsBefore(table, span.end)) break
+        if (!endsBefore(table, span.start)) visit(table, span)
+      }
+    }
+  }
+
+  /** The engine must be closed. Returns after the last edits have been read. */
+  async stop(): Promise<void> {
+    this.#watcher?.close()
+    if (this.#manifest !== undefined) await this.refresh().catch(ignoreStorageError)
+  }
+
+  async #readEdits(): Promise<void> {
+    const startedMs = this.#clock.nowMs()
+    try {
+      this.#manifest ??= await Manifest.find(this.#directory)
+      await this.#apply(await this.#manifest.readOn(), this.#manifest)
+      this.#refreshedMs = startedMs
+    } catch (error) {
+      if (!(error instanceof DataStoreError) || error.code !== 'DAMAGED' || this.#isAbandoned) throw error
+      this.#isAbandoned = true
+      // Their compactions would go unnoticed, and the links would fill the disk.
+      await this.links.remove([...this.#live.values()])
+      throw error
+    }
+  }
+
+  async #apply(tables: ReadonlyMap<number, LiveTable>, manifest: Manifest): Promise<void> {
+    const changed = manifest.takeChanged()
+    const added: LiveTable[] = []
+    for (const number of changed) {
+      const table = tables.get(number)
+      if (table !== undefined && !this.#live.has(number)) added.push(table)
+    }
+    await this.links.add(added)
+    const compacted: LiveTable[] = []
+    for (const number of changed) {
+      const before = this.#live.get(number)
+      if (before === undefined) continue
+      const level = this.#levelOf(before)
+      level.splice(level.indexOf(before, partitionPoint(level, before.firstKey, startsBefore)), 1)
+      this.#live.delete(number)
+      if (!tables.has(number)) compacted.push(before)
+    }
+    for (const number of changed) {
+      const table = tables.get(number)
+      if (table === undefined) continue
+      const level = this.#levelOf(table)
+      level.splice(partitionPoint(level, table.firstKey, startsBefore), 0, table)
+      this.#live.set(number, table)
+    }
+    if (compacted.length > 0) this.#events.compacted(compacted)
+    this.#events.changed(changed, manifest)
+  }
+
+  #levelOf({ level = 0 }: LiveTable): LiveTable[] {
+    return this.#levels[level] as LiveTable[]
+  }
+
+  /** Also restores the length of a truncated table at once, because reading a mapped file past its end kills the process. */
+  #watch(): FSWatcher | undefined {
+    try {
+      const watcher = watch(this.#directory, { persistent: false }, (_, name) => {
+        if (name?.startsWith('MANIFEST') === true) this.refresh().catch(ignoreStorageError)
+        const table = this.#live.get(Number.parseInt(name ?? '', 10))
+        if (table === undefined || name !== nameOf(table)) return
+        const size = statSync(this.fileOf(table), { throwIfNoEntry: false })?.size
+        if (size === undefined || size >= table.bytes) return
+        truncateSync(this.fileOf(table), table.bytes)
+        this.#events.truncated(table)
+      })
+      return watcher.on('error', () => watcher.close())
+    } catch {
+      // The system's limit of watchers is reached. The scrubber finds a truncated table.
+      return undefined
+    }
+  }
+}
+
+export function overlapsSpan(table: LiveTable, { start, end }: Span): boolean {
+  return startsBefore(table, end) && !endsBefore(table, start)
+}
+
+function startsBefore(table: LiveTable, key: Uint8Array): boolean {
+  return compareKeys(key, table.firstKey) > 0
+}
+
+function endsBefore(table: LiveTable, key: Uint8Array): boolean {
+  return compareKeys(key, table.lastKey) > 0
+}
+
+/** The next refresh meets the error again. */
+function ignoreStorageError(error: unknown): void {
+  if (!(error instanceof DataStoreError)) throw error
+}

@@ -1,0 +1,266 @@
+/** Corrupts the tables of a running LevelDB store, whose scrubber reads nothing by itself. No read may be wrong. */
+import assert from 'node:assert/strict'
+import fs from 'node:fs'
+import path from 'node:path'
+import { describe, type TestContext, test } from 'node:test'
+import { SeededRandom } from '../../../src/base/index.ts'
+import { FlotillaError, openStore } from '../../../src/index.ts'
+import { LevelKvStore } from '../../../src/storage/engines/level/index.ts'
+import { ReadVerifier, TRUST_MS } from '../../../src/storage/engines/level/read-verifier.ts'
+import { TableFile } from '../../../src/storage/engines/level/table-file.ts'
+import { type Compression, type DataStore, type KeyRange, openDataStore } from '../../../src/storage/index.ts'
+import { DATA_RANGE } from '../../../src/storage/layout.ts'
+import { poll } from '../../../tools/dev/cluster/poll.ts'
+import { bytes, text } from '../../support/bytes.ts'
+import { testClock } from '../../support/clocks/real-clock.ts'
+import { scaled } from '../../support/scale.ts'
+import { TEST_SEED } from '../../support/seed.ts'
+import { blocksOf, blockWith, compressionOf, flipBit } from '../../support/storage/compression.ts'
+import { withCode } from '../../support/storage/data-stores.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
+
+/** The suffix of one key survives prefix compression and Snappy, so it can be found in a table. */
+const MARK = '<hidden>'
+const keyOf = (i: number): string => `\xe9${String(i).padStart(4, '0')}${i === 1_000 ? MARK : `<${i}>`}`
+const valueFor = (i: number, version: string): string => `${version} ${i}`.padEnd(300)
+const KEYS = Array.from({ length: 2_000 }, (_, i) => keyOf(i))
+const HIT = keyOf(1_000)
+const ALL = { start: '', end: undefined }
+const PAGE = { ...ALL, reverse: false, itemsMax: 5, bytesMax: 1 << 24, keysOnly: false }
+const isDamaged = withCode('DAMAGED')
+
+interface Running {
+  readonly store: DataStore
+  readonly engine: LevelKvStore
+  readonly directory: string
+  /** Ends the trust in all checks so far. */
+  age(): void
+  /** Starts to contain corruption. */
+  watchLosses(): (key: string) => boolean
+}
+
+/** Writes one table per version of all keys. The store caches no record. */
+async function running(t: TestContext, setting: Compression, versions = ['old', 'new']): Promise<Running> {
+  const directory = temporaryDirectory()
+  let agedMs = 0
+  const open = t.mock.method(LevelKvStore, 'open')
+  const store = await openDataStore({
+    engine: { kind: 'classic-level', directory, compression: await compressionOf(setting) },
+    overlayBytes: 32 << 20,
+    cacheBytes: 0,
+    clock: { ...testClock, nowMs: () => agedMs },
+    onFatal: () => {},
+  })
+  t.after(() => store.close())
+  const engine = (await open.mock.calls[0]?.result) ?? assert.fail('no engine')
+  open.mock.restore()
+  store.setScrubRate(0)
+  for (const version of versions) {
+    for (const [i, key] of KEYS.entries()) store.put(1, key, bytes(valueFor(i, version)))
+    store.setState(1, bytes(version))
+    await store.flush()
+    await engine.settle()
+  }
+  // The overlay retains the last flush.
+  store.setState(1, bytes('last'))
+  await store.flush()
+  const watchLosses = () => {
+    const lost: KeyRange[] = []
+    store.watchLosses({ lost: (range) => lost.push(range) > 0, found: () => {}, finished: () => {} })
+    return (key: string) => lost.some(({ start, end }) => start <= key && (end === undefined || key < end))
+  }
+  const age = (): void => {
+    agedMs += TRUST_MS
+  }
+  return { store, engine, directory, age, watchLosses }
+}
+
+function hideKey(directory: string): string {
+  const { file } = blockWith(directory, valueFor(1_000, 'new'))
+  flipBit(file, fs.readFileSync(file).indexOf(MARK.slice(1)))
+  return file
+}
+
+async function exportAll(store: DataStore, onChunk = () => {}): Promise<void> {
+  const exported = store.exportSnapshot(1, ALL)
+  while (await exported.next()) onChunk()
+}
+
+for (const setting of ['none', 'snappy'] as const) {
+  describe(`compression: ${setting}`, () => {
+    test('every kind of read fails at a hidden key in a new table', async (t) => {
+      const { store, directory } = await running(t, setting)
+      hideKey(directory)
+      const forward = { ...PAGE, start: HIT, end: `${HIT}\0` }
+      for (const read of [
+        () => store.getMany([HIT]),
+        () => store.scan(forward),
+        () => store.scan({ ...PAGE, end: forward.end, reverse: true }),
+        () => store.pin(ALL).getMany([HIT]),
+        () => store.pin(ALL).scan(forward),
+        () => exportAll(store),
+      ])
+        await assert.rejects(read(), isDamaged, String(read))
+      assert.deepEqual((await store.getMany([keyOf(500)])).map(text), [valueFor(500, 'new')])
+    })
+
+    test('a block that was verified is verified again, and its loss is reported', async (t) => {
+      const { store, directory, age, watchLosses } = await running(t, setting)
+      const isLost = watchLosses()
+      assert.deepEqual((await store.getMany([HIT])).map(text), [valueFor(1_000, 'new')])
+      hideKey(directory)
+      age()
+      await assert.rejects(store.getMany([HIT]), isDamaged)
+      await poll('the loss is reported', 30_000, () => isLost(HIT))
+      assert.equal(isLost(keyOf(500)), false)
+    })
+
+    test('a compaction does not hide the corruption of a table that was just verified', async (t) => {
+      const { store, engine, directory, watchLosses } = await running(t, setting)
+      await store.getMany(KEYS)
+      const file = hideKey(directory)
+      await engine.compact(DATA_RANGE)
+      assert.equal(fs.existsSync(file), false)
+      await assert.rejects(store.getMany([HIT]), isDamaged)
+      const isLost = watchLosses()
+      await poll('the loss is reported', 30_000, () => isLost(HIT))
+    })
+
+    test('a flipped bit anywhere in a table gives an error or the right values', async (t) => {
+      const { store, directory, age } = await running(t, setting, ['new'])
+      const blocks = blocksOf(directory)
+      const last = blocks.at(-1) ?? assert.fail('no block')
+      const { size } = fs.statSync(last.file)
+      const random = new SeededRandom(TEST_SEED)
+      for (let round = 0; round < scaled(40); round++) {
+        // Half of them are in the filter, the index and the footer.
+        const from = round % 2 === 0 ? 0 : last.offset + last.bytes
+        const [offset, bit] = [from + random.below(size - from), random.below(8)]
+        flipBit(last.file, offset, bit)
+        age()
+        const view = store.pin(ALL)
+        const values = await view.getMany(KEYS).catch((error: unknown) => assert.ok(isDamaged(error)))
+        await view.close()
+        for (const [i, value] of values?.entries() ?? [])
+          assert.equal(text(value), valueFor(i, 'new'), `TEST_SEED=${TEST_SEED}: bit ${bit} at ${offset}`)
+        flipBit(last.file, offset, bit)
+      }
+    })
+  })
+}
+
+test('a get fails if the filter hides its key', async (t) => {
+  const { store, directory } = await running(t, 'none', ['new'])
+  const { file, offset, bytes: length } = blocksOf(directory).at(-1) ?? assert.fail('no block')
+  const fd = fs.openSync(file, 'r+')
+  fs.writeSync(fd, Buffer.alloc(2_000), 0, 2_000, offset + length + 5)
+  fs.closeSync(fd)
+  await assert.rejects(store.getMany([HIT]), isDamaged)
+})
+
+test('a read does not pass the check of a compaction, and neither does a write', async (t) => {
+  const { store, engine, directory, age } = await running(t, 'none')
+  hideKey(directory)
+  age()
+  // Holds the checks of whole tables, which have the only long reads.
+  let [held, release] = [0, (): void => {}]
+  const released = new Promise<void>((resolve) => {
+    release = resolve
+  })
+  const { read } = TableFile.prototype
+  t.mock.method(TableFile.prototype, 'read', async function (this: TableFile, offset: number, length: number) {
+    if (length > 256 * 1024 && ++held > 0) await released
+    return await read.call(this, offset, length)
+  })
+  const compaction = engine.compact(DATA_RANGE)
+  try {
+    await poll('both inputs are being checked', 30_000, () => held >= 2)
+    const ended: string[] = []
+    store.setState(1, bytes('later'))
+    void store.flush().then(() => ended.push('write'))
+    await assert.rejects(store.getMany([HIT]), isDamaged)
+    for (const i of [1, 500, 1_500]) assert.equal(text((await store.getMany([keyOf(i)]))[0]), valueFor(i, 'new'))
+    await engine.exclusively(async () => {})
+    assert.deepEqual(ended, [])
+  } finally {
+    release()
+    await compaction
+  }
+})
+
+test('a tombstone that corruption has moved beyond its table deletes no key unnoticed', async (t) => {
+  const directory = path.join(temporaryDirectory(), 'level')
+  const engine = await LevelKvStore.open(
+    { directory, cacheBytes: 0, writeBufferBytes: 1 << 20 },
+    new ReadVerifier(directory, testClock),
+  )
+  t.after(() => engine.close())
+  const older = engine.batch()
+  for (const key of ['a', 'key-0', 'key-1', 'z']) older.put(key, bytes('value'))
+  await older.write()
+  await engine.settle()
+  const newer = engine.batch()
+  newer.delete('key-0')
+  await newer.write()
+  await engine.settle()
+  const { file, offset, content } = blocksOf(path.dirname(directory)).at(-1) ?? assert.fail('no block')
+  flipBit(file, offset + content.indexOf('key-0') + 4)
+  await engine.compact({ start: 'a', end: 'z' })
+  await assert.rejects(engine.getMany(['key-1']), isDamaged)
+})
+
+test('a Raft snapshot fails if a table becomes corrupt during its export', async (t) => {
+  const { store, directory, age } = await running(t, 'none')
+  let chunks = 0
+  const corrupt = (): void => {
+    if (chunks++ === 0) hideKey(directory)
+    age()
+  }
+  await assert.rejects(exportAll(store, corrupt), isDamaged)
+})
+
+test('a view fails if the index of its saved values hides a key', async (t) => {
+  const { store, directory, age } = await running(t, 'none', ['old'])
+  const open = t.mock.method(LevelKvStore, 'open')
+  const view = store.pin(ALL)
+  for (const key of KEYS) store.put(1, key, bytes('later'))
+  store.setState(1, bytes('later'))
+  await store.flush()
+  await (await open.mock.calls[0]?.result)?.settle()
+  assert.deepEqual((await view.getMany([HIT])).map(text), [valueFor(1_000, 'old')])
+  const undo = path.join(directory, 'level.undo')
+  const tables = fs.readdirSync(undo, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.ldb'))
+  const file = path.join(undo, tables[0] ?? assert.fail('no table'))
+  flipBit(file, fs.readFileSync(file).indexOf(MARK.slice(1)))
+  age()
+  await assert.rejects(view.getMany([HIT]), (error: Error) => isDamaged(error.cause))
+  await view.close()
+  await poll('its files are deleted', 30_000, () => fs.readdirSync(undo).length === 0)
+})
+
+test('the links of sound tables are removed', async (t) => {
+  const { store, engine, directory } = await running(t, 'none')
+  await engine.compact(DATA_RANGE)
+  const numbers = (folder: string, name: RegExp): number[] =>
+    fs.readdirSync(path.join(directory, folder)).flatMap((each) => (name.test(each) ? [Number.parseInt(each, 10)] : []))
+  assert.deepEqual(new Set(numbers('level.unverified', /./)), new Set(numbers('level', /\.ldb$/)))
+  await store.close()
+  assert.equal(fs.existsSync(path.join(directory, 'level.unverified')), false)
+})
+
+test('openStore neither misses nor overwrites a key whose table has become corrupt', async () => {
+  const directory = temporaryDirectory()
+  await using db = await openStore(directory, { cacheBytes: 1 << 20 })
+  const random = new SeededRandom(TEST_SEED)
+  const key = (i: number): string => `${String(i).padStart(3, '0')}${i === 20 ? MARK : ''}`
+  const value = Buffer.from(Uint8Array.from({ length: 70_000 }, () => random.below(256)))
+  for (let i = 0; i < 800; i++) await db.put(key(i), value)
+  const files = (): string[] =>
+    fs.readdirSync(path.join(directory, 'level')).map((name) => path.join(directory, 'level', name))
+  const tableWithKey = () => files().find((file) => file.endsWith('.ldb') && fs.readFileSync(file).includes(MARK))
+  await poll('the key is in a table', 30_000, () => tableWithKey() !== undefined)
+  const file = tableWithKey() ?? assert.fail()
+  flipBit(file, fs.readFileSync(file).indexOf(MARK) + 1)
+  await assert.rejects(db.get(key(20)), FlotillaError)
+  await assert.rejects(db.put(key(20), 'other', { ifAbsent: true }), FlotillaError)
+})
