@@ -28,9 +28,10 @@ function assertPrivate(folder: string, names: readonly string[]): void {
   assert.deepEqual(readdirSync(folder).sort(), names.toSorted())
   for (const name of names) assert.equal(modeOf(folder, name) & 0o077, 0, name)
   if (process.getuid?.() !== 0) return
-  const script = 'for each in "$0" "$0"/*; do [ -r "$each" ] && echo "$each"; done'
-  const { stdout } = spawnSync('sh', ['-c', script, folder], { uid: NOBODY, gid: NOBODY, cwd: '/', encoding: 'utf8' })
-  assert.equal(stdout, `${folder}\n`)
+  // Relative paths, because the folder's parents may be private.
+  const script = 'for each in . *; do [ -r "$each" ] && echo "$each"; done'
+  const { stdout } = spawnSync('sh', ['-c', script], { uid: NOBODY, gid: NOBODY, cwd: folder, encoding: 'utf8' })
+  assert.equal(stdout, '.\n')
 }
 
 test('embedded stores and event files are private, and the umask is unchanged', async () => {

@@ -173,8 +173,9 @@ test("the shell's options apply to each command unless overridden", async () => 
   assert.match(stdout, /^\{"id":"s1".*\}\nid,address,/)
 })
 
-test('events export writes to the given file', async () => {
+test('events export writes to the given file, and makes it private', async () => {
   const file = path.join(folder, 'events.csv')
+  writeFileSync(file, 'older', { mode: 0o644 })
   gateway.misbehaviour = (asked, response) => {
     if (!asked.url.startsWith('/events')) return false
     response.writeHead(200, { 'content-type': 'text/csv' }).end('id,type\n1,disk_full\n')
@@ -183,6 +184,7 @@ test('events export writes to the given file', async () => {
   const ran = await lines('manager', `events export ${file}`)
   assert.deepEqual([ran.exitCode, ran.stdout], [0, ''])
   assert.equal(readFileSync(file, 'utf8'), 'id,type\n1,disk_full\n')
+  assert.equal(statSync(file).mode & 0o777, 0o600)
 })
 
 const NO_TERMINAL =
