@@ -9,7 +9,8 @@
  * - When the time might move backwards, none is distributed until the stores' earlier readings have expired. Otherwise
  *   one store could expire a TTL that another has just started.
  *
- * It is consulted only while a quorum supports the leader, so no earlier leader can still distribute a time.
+ * It is consulted only while a quorum supports the leader, so no earlier leader can still distribute a time. One
+ * whose clocks were paused can for a moment, but its time lags, and the receiver's peers correct that (`ClusterClock`).
  *
  * Each store knows a lower and an upper bound (`ClusterClock`). A TTL starts at the upper bound and expires by the
  * lower, so no key expires early.

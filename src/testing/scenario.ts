@@ -14,6 +14,7 @@ import {
   checkTransactions,
   checkTtls,
   type History,
+  type TtlStep,
   type Verdict,
   worstOf,
 } from './check/index.ts'
@@ -167,7 +168,7 @@ async function runFinalChecks(world: World): Promise<void> {
 function checkHistories(world: World): Verdict {
   const { recorder, plan } = world
   return worstOf([
-    checkTtls(recorder.ttlSteps, 1 + plan.driftPerMillionMax / 1e6),
+    checkTtls(withShortfalls(world), 1 + plan.driftPerMillionMax / 1e6),
     checkLinearizable(recorder.counters),
     checkIdempotency(recorder.idempotentSteps),
     checkAudits(recorder.audits, 0),
@@ -232,14 +233,25 @@ function withoutTime(world: World): string[] {
     .map(({ id, lowMs, highMs }) => `${id} knows ${lowMs} to ${highMs}, others ${common}`)
 }
 
-/** Returns the history with staleness bounds widened for clock drift. */
+function withShortfalls(world: World): TtlStep[] {
+  return world.recorder.ttlSteps.map((step) => {
+    const { action, calledMs, returnedMs } = step
+    if (!('ttlMs' in action) || action.ttlMs === undefined) return step
+    return { ...step, action: { ...action, ttlMs: action.ttlMs - world.ttlShortfallMs(calledMs, returnedMs) } }
+  })
+}
+
+/** Returns the history with staleness bounds widened for clock drift, and for time that no local clock measured. */
 function withDrift(world: World): History {
   const { operations, staleReads, pages } = world.recorder.history
   const longest = 1 / (1 - world.plan.driftPerMillionMax / 1e6)
-  const widen = <Read extends { readonly stalenessMs: number }>(read: Read): Read => ({
-    ...read,
-    stalenessMs: read.stalenessMs * longest,
-  })
+  const widen = <Read extends { readonly stalenessMs: number; readonly returnedMs: number }>(read: Read): Read => {
+    // A page without staleness is linearizable.
+    if (read.stalenessMs === 0 && 'next' in read) return read
+    const earlier = world.freezes.filter(({ startMs }) => startMs < read.returnedMs)
+    const frozenMs = earlier.reduce((sum, { durationMs }) => sum + durationMs, 0)
+    return { ...read, stalenessMs: read.stalenessMs * longest + frozenMs }
+  }
   return { operations, staleReads: staleReads.map(widen), pages: pages.map(widen) }
 }
 

@@ -4,7 +4,13 @@ import { playScenario } from './scenario.ts'
 import { playWorld } from './sim/play-world.ts'
 import { isRelevant, lineText, type TraceLine } from './sim/trace.ts'
 import { World } from './sim/world.ts'
-import { drawWorld, withComparisons, withDefaultRetention, withShortHistory } from './sim/world-settings.ts'
+import {
+  drawWorld,
+  withComparisons,
+  withDefaultRetention,
+  withLeaseReads,
+  withShortHistory,
+} from './sim/world-settings.ts'
 import type { SimulationFailure, SimulationOptions, SimulationResult } from './simulation.ts'
 
 /** Milliseconds of virtual time in one tick: that of Raft's default. */
@@ -25,7 +31,8 @@ const TRACE_LEAD_MS = 20
 export async function simulate(options: SimulationOptions): Promise<SimulationResult> {
   const { seed, ticks = TICKS_DEFAULT, onLine } = options
   const plan = planFaults(seed, options.faults)
-  const settings = withShortHistory(withDefaultRetention(withComparisons(drawWorld(seed, options))))
+  const drawn = withLeaseReads(drawWorld(seed, options), plan.families)
+  const settings = withShortHistory(withDefaultRetention(withComparisons(drawn)))
   const play = async (live: ((line: TraceLine) => void) | undefined): Promise<World> => {
     const world = new World(settings, plan, live)
     await playWorld(world, () => playScenario(world, { faultMs: ticks * TICK_MS }))
@@ -33,7 +40,7 @@ export async function simulate(options: SimulationOptions): Promise<SimulationRe
   }
   const world = await play(onLine === undefined ? undefined : (line) => onLine(lineText(line)))
   const { failure, timeline, recorder } = world
-  const { bootstrap } = settings.cluster
+  const { bootstrap, raft } = settings.cluster
   return {
     seed,
     ok: failure === undefined,
@@ -47,7 +54,7 @@ export async function simulate(options: SimulationOptions): Promise<SimulationRe
     faults: world.counts.toObject(),
     resources: world.highestUse(),
     families: [...plan.families],
-    shape: `${bootstrap.stores.length} stores, ${bootstrap.shards} shards, ${settings.clients} clients, ${settings.load.keys.length} keys`,
+    shape: `${bootstrap.stores.length} stores, ${bootstrap.shards} shards, ${settings.clients} clients, ${settings.load.keys.length} keys, ${raft.reads} reads`,
   }
 }
 

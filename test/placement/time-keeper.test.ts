@@ -296,3 +296,24 @@ test('property: nothing expires early under any clock and driver faults', () => 
     }
   }
 })
+
+test("a peer's time raises only the upper bound, and only until the next update from the driver", () => {
+  const machine = new Machine('s1')
+  const { time } = machine
+  time.observe(10_000, time.requestedMs)
+  time.observePeer(9_000)
+  assert.deepEqual([time.low(), time.high()], [10_000, 10_000])
+  for (const _ of ['s2', 's3']) time.observePeer(HOUR_MS)
+  assert.deepEqual([time.low(), time.high()], [10_000, HOUR_MS])
+  time.observe(11_000, time.requestedMs)
+  assert.deepEqual([time.low(), time.high()], [11_000, 11_000])
+})
+
+test('sharing the time with peers is no use of it, and ends when it is no longer recent', () => {
+  const machine = new Machine('s1')
+  const { time } = machine
+  time.observe(10_000, time.requestedMs)
+  assert.deepEqual([time.lowForPeers(), time.report.isUsed], [10_000, false])
+  machine.monotonicMs += HOUR_MS
+  assert.equal(time.lowForPeers(), undefined)
+})

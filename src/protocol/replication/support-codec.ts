@@ -6,6 +6,7 @@
  *   2  fortify    groups to fortify
  *   3  fortified  support epoch, fortified groups
  *   4  frames     1 frames per broker message
+ *   5  time       8 lower bound of cluster time
  */
 import { ByteReader, ByteWriter } from '../../machine/index.ts'
 
@@ -53,9 +54,11 @@ export type SupportItem =
   | { readonly kind: 'fortified'; readonly supportEpoch: number; readonly groups: readonly FortifiedGroup[] }
   /** Advertises how many frames the sender accepts in one broker message. */
   | { readonly kind: 'frames'; readonly framesPerMessage: number }
+  /** Cluster time had reached `lowMs` when this was sent. */
+  | { readonly kind: 'time'; readonly lowMs: number }
 
 const FORMAT = 1
-const KINDS = ['exchange', 'fortify', 'fortified', 'frames'] as const
+const KINDS = ['exchange', 'fortify', 'fortified', 'frames', 'time'] as const
 const REQUEST_BYTES = 20
 const RESPONSE_BYTES = 24
 const NOTICE_BYTES = 18
@@ -76,6 +79,7 @@ export function encodeSupportItem(item: SupportItem): Uint8Array {
     return writer.finish()
   }
   if (item.kind === 'frames') return new ByteWriter(3).u8(FORMAT).u8(kind).u8(item.framesPerMessage).finish()
+  if (item.kind === 'time') return new ByteWriter(10).u8(FORMAT).u8(kind).u53(item.lowMs).finish()
   const writer = new ByteWriter((item.kind === 'fortified' ? 14 : 6) + item.groups.length * GROUP_BYTES)
     .u8(FORMAT)
     .u8(kind)
@@ -98,6 +102,7 @@ export function decodeSupportItem(bytes: Uint8Array): SupportItem | undefined {
 
 function readItem(reader: ByteReader, kind: (typeof KINDS)[number]): SupportItem {
   if (kind === 'exchange') return readExchange(reader)
+  if (kind === 'time') return { kind, lowMs: reader.u53() }
   return kind === 'frames' ? { kind, framesPerMessage: reader.u8() } : readFortification(reader, kind)
 }
 

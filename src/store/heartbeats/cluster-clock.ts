@@ -1,5 +1,6 @@
 import { CLOCK_RATE_RATIO_MAX, type Clock, type ClusterTime, SuspendAwareClock } from '../../base/index.ts'
 import type { StoreTime } from '../../protocol/index.ts'
+import type { SharedTime } from '../liveness/store-liveness.ts'
 
 /**
  * A store's bounds on cluster time, from the last heartbeat response. The driver read its clock between the request and
@@ -9,6 +10,10 @@ import type { StoreTime } from '../../protocol/index.ts'
  * A suspension leaves the lower bound too low, which is safe for expiry. The upper bound must include it, but a forward
  * jump of the wall clock looks the same and would extend new TTLs. After a long suspension, the upper bound is
  * therefore unavailable until the next response.
+ *
+ * A pause that stops both clocks leaves the upper bound too low, so that new TTLs would expire early. Only other
+ * machines can reveal it. Peers therefore send their lower bounds with each request for support, and the upper bound is
+ * raised to them. They never affect the lower bound, so a peer's faulty clock cannot expire a key.
  */
 
 /** Limits how long a clock jump or a deposed driver can affect the lower bound. */
@@ -28,9 +33,11 @@ interface TimeSample {
   readonly receivedAtMs: number
   /** The total suspension time. */
   readonly sleptMs: number
+  /** Time that has passed according to peers, but on no local clock. */
+  missedMs: number
 }
 
-export class ClusterClock implements ClusterTime {
+export class ClusterClock implements ClusterTime, SharedTime {
   readonly #clock: Clock
   readonly #suspendAwareClock: SuspendAwareClock
   #sample: TimeSample | undefined
@@ -43,6 +50,10 @@ export class ClusterClock implements ClusterTime {
 
   low(): number | undefined {
     this.#usedMs = this.#clock.nowMs()
+    return this.lowForPeers()
+  }
+
+  lowForPeers(): number | undefined {
     const sample = this.#sample
     if (sample === undefined || this.#suspendAwareClock.nowMs() - sample.receivedMs >= FRESH_MS) return undefined
     return this.#low(sample)
@@ -54,6 +65,11 @@ export class ClusterClock implements ClusterTime {
     return sample === undefined || this.#sleptMs - sample.sleptMs >= SLEPT_MS_MAX ? undefined : this.#high(sample)
   }
 
+  observePeer(lowMs: number): void {
+    const sample = this.#sample
+    if (sample !== undefined) sample.missedMs += Math.max(0, lowMs - this.#high(sample))
+  }
+
   get #sleptMs(): number {
     return this.#suspendAwareClock.nowMs() - this.#clock.nowMs()
   }
@@ -62,8 +78,8 @@ export class ClusterClock implements ClusterTime {
     return Math.floor(ms + (this.#clock.nowMs() - receivedAtMs) / CLOCK_RATE_RATIO_MAX)
   }
 
-  #high({ ms, requestedMs }: TimeSample): number {
-    return Math.ceil(ms + (this.#suspendAwareClock.nowMs() - requestedMs) * CLOCK_RATE_RATIO_MAX)
+  #high({ ms, requestedMs, missedMs }: TimeSample): number {
+    return Math.ceil(ms + missedMs + (this.#suspendAwareClock.nowMs() - requestedMs) * CLOCK_RATE_RATIO_MAX)
   }
 
   /** The timestamp to take before a request and pass to `observe`. */
@@ -85,6 +101,13 @@ export class ClusterClock implements ClusterTime {
     const receivedMs = this.#suspendAwareClock.nowMs()
     // A delay this long means that the machine was suspended meanwhile.
     if (ms === undefined || receivedMs - requestedMs >= SLEPT_MS_MAX) return
-    this.#sample = { ms, requestedMs, receivedMs, receivedAtMs: this.#clock.nowMs(), sleptMs: this.#sleptMs }
+    this.#sample = {
+      ms,
+      requestedMs,
+      receivedMs,
+      receivedAtMs: this.#clock.nowMs(),
+      sleptMs: this.#sleptMs,
+      missedMs: 0,
+    }
   }
 }

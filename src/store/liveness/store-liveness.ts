@@ -54,10 +54,18 @@ import { DefortificationNotices } from './defortification-notices.ts'
 import { PeerPresence } from './peer-presence.ts'
 import { INHERITED_PROMISE_MS, SUPPORT_MS, SupportTable } from './support-table.ts'
 
+/** The exchange of cluster time, by which a store learns that its clocks were stopped. See `ClusterClock`. */
+export interface SharedTime {
+  /** The lower bound, if it is recent. Unlike `ClusterTime.low`, this does not count as a use of the time. */
+  lowForPeers(): number | undefined
+  observePeer(lowMs: number): void
+}
+
 export interface LivenessOptions {
   readonly storeId: StoreId
   readonly clock: Clock
   readonly suspendAwareClock: SuspendAwareClock
+  readonly time: SharedTime
   readonly random: Random
   readonly transport: Pick<Transport, 'send' | 'isAbsent' | 'isTaken' | 'joinFramesTo' | 'selector'>
   readonly replicas: ReadonlyMap<number, Replica>
@@ -288,7 +296,9 @@ export class StoreLiveness {
     if (targets.size === 0) return
     const request = this.#table.createRequest()
     this.#requestIntervalMs = REQUEST_INTERVAL_MS
+    const lowMs = this.#options.time.lowForPeers()
     for (const peer of targets) {
+      if (lowMs !== undefined) this.#send(peer, { kind: 'time', lowMs })
       if (this.#isDistant(peer)) this.#requestIntervalMs = REQUEST_INTERVAL_MS / 2
       const notices = notified.includes(peer) ? this.#notices.noticesFor(peer, request.id) : []
       this.#send(peer, { kind: 'exchange', request, response: this.#responses.get(peer), notices })
@@ -328,6 +338,7 @@ export class StoreLiveness {
     const item = decodeSupportItem(bytes)
     if (item?.kind === 'fortify') this.#onFortifyRequest(from, item.groups)
     else if (item?.kind === 'fortified') this.#onFortifyResponse(from, item.supportEpoch, item.groups)
+    else if (item?.kind === 'time') this.#options.time.observePeer(item.lowMs)
     else if (item?.kind === 'frames') {
       if (item.framesPerMessage > 1) this.#options.transport.joinFramesTo(from)
     } else if (item?.kind === 'exchange') {

@@ -71,5 +71,7 @@ export interface LoopOptions extends LoopDependencies {
   readonly formats: FormatsInUse
   readonly hooks: LoopHooks
   readonly replicas: ReadonlyMap<number, Replica>
-  readonly time: ClusterTime
+  readonly time: ClusterTime & SharedTime
 }
+
+import type { SharedTime } from '../liveness/store-liveness.ts'

@@ -27,6 +27,7 @@ export const FAULT_FAMILIES = [
   'identity',
   'sleep',
   'commit',
+  'freeze',
 ] as const
 
 export type FaultFamily = (typeof FAULT_FAMILIES)[number]

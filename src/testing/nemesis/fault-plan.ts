@@ -9,7 +9,7 @@ import { FAULTLESS_NETWORK, type NetworkFaults } from '../sim/network.ts'
 import { FAULT_FAMILIES, type FaultFamily } from './fault-families.ts'
 
 /** These use separate random streams, so that they do not change the other faults of existing seeds. */
-const LATER_FAMILIES = ['identity', 'sleep', 'commit'] as const satisfies readonly FaultFamily[]
+const LATER_FAMILIES = ['identity', 'sleep', 'commit', 'freeze'] as const satisfies readonly FaultFamily[]
 const OLDER_FAMILIES = FAULT_FAMILIES.filter((family) => !LATER_FAMILIES.some((later) => later === family))
 
 export interface FaultPlan {

@@ -13,6 +13,7 @@ import { SHARD_ACTIONS } from './shard-nemesis.ts'
 import { IDENTITY_ACTIONS, TOPOLOGY_ACTIONS } from './topology-nemesis.ts'
 
 const PAUSE_US_MAX = 4_000_000
+const LATE_MS_MAX = 600
 const DOWN_MS_MAX = 8_000
 const PARTITION_MS_MAX = 10_000
 
@@ -123,6 +124,18 @@ export const NEMESIS_ACTIONS: readonly NemesisAction[] = [
       process.sleep(durationUs)
       world.counts.add('machine-sleep')
       return `the machine of ${process.name} sleeps for ${durationUs / 1000} ms`
+    },
+  },
+  {
+    name: 'freeze',
+    family: 'freeze',
+    weight: 4,
+    run(world) {
+      const process = world.random.pick(world.processes())
+      const durationMs = world.random.between(100, PAUSE_US_MAX / 1000)
+      const lateMs = world.random.below(LATE_MS_MAX)
+      if (process === undefined || !world.freeze(process, durationMs, lateMs)) return undefined
+      return `${process.name} and its clocks stop for ${durationMs} ms, and its input for another ${lateMs} ms`
     },
   },
   { name: 'kill', family: 'kill', weight: 3, run: (world) => crash(world, 'kill') },

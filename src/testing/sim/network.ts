@@ -147,6 +147,11 @@ export class Network {
     this.#counts.add('clog')
   }
 
+  /** Holds the frames from all addresses to this one until `untilUs`. */
+  holdInput(to: string, untilUs: number): void {
+    this.#clogs.set(`>${to}`, untilUs)
+  }
+
   /** Removes all injected faults. */
   heal(): void {
     this.faults = FAULTLESS_NETWORK
@@ -201,7 +206,7 @@ export class Network {
       this.#counts.add('frame-delayed')
     }
     const { nowUs } = this.#timeline
-    const clogged = this.#clogs.size === 0 ? 0 : (this.#clogs.get(`${link.from}>${link.to}`) ?? 0)
+    const clogged = this.#clogs.size === 0 ? 0 : this.#cloggedUntilUs(link)
     let dueUs = Math.max(nowUs + delayUs, clogged)
     if (random.chance(faults.reorderedPerMille)) {
       dueUs += random.below(20_000)
@@ -216,6 +221,10 @@ export class Network {
       this.#counts.add('frame-repeated')
       this.#carry(wire, link, bytes, dueUs + random.below(50_000), detail)
     }
+  }
+
+  #cloggedUntilUs({ from, to }: Link): number {
+    return Math.max(this.#clogs.get(`${from}>${to}`) ?? 0, this.#clogs.get(`>${to}`) ?? 0)
   }
 
   #carry(wire: SimulatedWire, link: Link, bytes: Uint8Array, dueUs: number, detail: number): void {

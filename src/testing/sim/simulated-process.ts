@@ -116,9 +116,17 @@ export class SimulatedProcess implements EventOwner {
     this.pause(durationUs)
   }
 
+  /** Pauses the machine with both of its clocks, as a hypervisor can. Returns false if it is paused already. */
+  freeze(durationMs: number): boolean {
+    if (!this.#isAlive || this.#timeline.nowUs < this.#pausedUntilUs) return false
+    this.sleep(durationMs * 1000)
+    this.#wallOffsetMs -= durationMs
+    return true
+  }
+
   /**
-   * Ignored around a suspension: setting the clock back by the same amount would hide it, which is outside the failure
-   * model.
+   * Ignored around a suspension: setting the clock back by the same amount would turn it into a `freeze`, which leases do
+   * not tolerate.
    */
   jumpWallClock(byMs: number): void {
     const { untilUs } = this.#sleep

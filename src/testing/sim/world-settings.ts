@@ -3,6 +3,7 @@ import type { Key } from '../../../shard-map/index.ts'
 import { SeededRandom } from '../../base/index.ts'
 import { type LogLimits, logBytesFor } from '../../storage/index.ts'
 import { RAFT_SETTINGS_DEFAULT } from '../../store/index.ts'
+import type { FaultFamily } from '../nemesis/fault-families.ts'
 import type { WorldOverrides } from '../simulation.ts'
 import type { ClientSettings } from '../workloads/simulated-client.ts'
 import type { StoreSettings } from './simulated-store.ts'
@@ -83,6 +84,13 @@ export function withShortHistory(settings: WorldSettings): WorldSettings {
   const random = new SeededRandom(settings.seed, 'change history')
   if (!random.chance(500)) return settings
   return { ...settings, cluster: { ...settings.cluster, watchHistoryBytes: random.between(8 * 1024, 96 * 1024) } }
+}
+
+/** Half of the worlds without frozen clocks, which a lease does not tolerate, use lease reads. */
+export function withLeaseReads(settings: WorldSettings, families: ReadonlySet<FaultFamily>): WorldSettings {
+  const { seed, cluster } = settings
+  if (families.has('freeze') || !new SeededRandom(seed, 'lease reads').chance(500)) return settings
+  return { ...settings, cluster: { ...cluster, raft: { ...cluster.raft, reads: 'lease' } } }
 }
 
 /** A third of the worlds are short of log space, and treat a brief pause as idleness. */

@@ -28,6 +28,13 @@ import type { WorldSettings } from './world-settings.ts'
 
 const RESTART_MS_MAX = 3_000
 
+/** A pause of a machine and its clocks, after which its incoming frames are another `lateMs` late. */
+interface Freeze {
+  readonly startMs: number
+  readonly durationMs: number
+  readonly lateMs: number
+}
+
 export class World {
   readonly settings: WorldSettings
   readonly plan: FaultPlan
@@ -50,6 +57,7 @@ export class World {
   readonly #storeOf = new Map<SimulatedProcess, SimulatedStore>()
   /** The reader of the change stream, once the scenario has started it. */
   readonly streams: Pick<SimulatedWatcher, 'records'>[] = []
+  readonly freezes: Freeze[] = []
   #processes = 0
   #isOver = false
   /** True during the fault phase. */
@@ -195,6 +203,17 @@ export class World {
     return this.timeline.nowUs / 1000
   }
 
+  /**
+   * How much a TTL that started in this period may be short. A store that resumes from a freeze cannot know the time
+   * before its input arrives.
+   */
+  ttlShortfallMs(fromMs: number, toMs: number): number {
+    let shortfallMs = 0
+    for (const { startMs, durationMs, lateMs } of this.freezes)
+      if (toMs >= startMs + durationMs && fromMs <= startMs + durationMs + lateMs) shortfallMs += durationMs
+    return shortfallMs
+  }
+
   /** The peak use of each bounded resource. */
   highestUse(): readonly HighestUse[] {
     return this.#watch.checks.highestUse()
@@ -292,6 +311,15 @@ export class World {
     this.counts.add(`crash-${how}`)
     store.crash(how)
     this.#onProcessExit(process)
+  }
+
+  /** Returns false if the process is paused already. */
+  freeze(process: SimulatedProcess, durationMs: number, lateMs: number): boolean {
+    if (!process.freeze(durationMs)) return false
+    this.network.holdInput(process.name, this.timeline.nowUs + (durationMs + lateMs) * 1000)
+    this.freezes.push({ startMs: this.nowMs, durationMs, lateMs })
+    this.counts.add('machine-freeze')
+    return true
   }
 
   startLater(store: SimulatedStore, ms: number): void {

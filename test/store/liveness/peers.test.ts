@@ -8,6 +8,7 @@ import { SeededRandom, SuspendAwareClock } from '../../../src/base/index.ts'
 import { StoreLiveness } from '../../../src/store/liveness/store-liveness.ts'
 import type { Replica } from '../../../src/store/replica/replica.ts'
 import { manualClock } from '../../support/clocks/manual-clock.ts'
+import { UNKNOWN_TIME } from '../times.ts'
 
 const TICK_MS = 100
 
@@ -30,6 +31,7 @@ function world() {
     storeId: 's1',
     clock,
     suspendAwareClock: new SuspendAwareClock(clock),
+    time: UNKNOWN_TIME,
     random: new SeededRandom(1),
     transport: {
       send(to) {

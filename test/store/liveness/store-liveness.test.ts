@@ -78,6 +78,35 @@ test('with lease reads, a supported leader serves reads without sending messages
   })
 })
 
+test('a read wakes a quiescent group for one round, whichever follower is unreachable', async () => {
+  await TestCluster.with({ shards: 1, placement: { schedulers: [] } }, async (cluster) => {
+    await cluster.client.put('key', 'value')
+    const shard = cluster.store('s1').map.map.shards[0] ?? assert.fail('no shard')
+    const leader = await cluster.leaderStore(shard.id)
+    const get = { kind: 'get', shard: shard.id, rangeEpoch: shard.epoch.range, keys: ['key'] } as const
+    const { raft } = await cluster.leader(shard.id)
+    for (const { store } of shard.replicas.filter(({ store }) => store !== leader)) {
+      await untilAllRest(cluster)
+      cluster.hub.cut(leader, store)
+      // Without ticks, no periodic heartbeat can repeat the round.
+      raft.tick = () => {}
+      assert.equal((await cluster.ask(leader, { ...get, consistency: 'linearizable' })).kind, 'get')
+      Reflect.deleteProperty(raft, 'tick')
+      cluster.hub.heal()
+    }
+    await untilAllRest(cluster)
+  })
+})
+
+test('a sole voter serves reads without a ReadIndex round', async (t) => {
+  await TestCluster.with({ stores: 1 }, async (cluster) => {
+    await cluster.client.put('key', 'value')
+    const readIndex = t.mock.method((await cluster.leader(2)).raft, 'readIndex')
+    assert.notEqual(await cluster.client.get('key'), undefined)
+    assert.equal(readIndex.mock.callCount(), 0)
+  })
+})
+
 test('the groups of a crashed store elect new leaders, and its replicas honour earlier promises after a restart', async () => {
   await TestCluster.with({ shards: 6, placement: { schedulers: [] } }, async (cluster) => {
     await untilAllRest(cluster)

@@ -19,6 +19,7 @@ import { ReadServer } from '../../../src/store/turn/read-server.ts'
 import { TracedWrites } from '../../../src/store/turn/traced-writes.ts'
 import { systemClock } from '../../../src/system/adapters.ts'
 import { VirtualClock } from '../../support/clocks/virtual-clock.ts'
+import { UNKNOWN_TIME } from '../times.ts'
 
 interface World {
   readonly record: Uint8Array
@@ -69,7 +70,7 @@ async function answerTo(kind: 'get' | 'scan' | 'list', rangeEpoch: number, about
     },
   } as unknown as DataStore
   const server = new ReadServer(
-    { data, clock: new VirtualClock(), time: { low: () => undefined, high: () => highMs } },
+    { data, clock: new VirtualClock(), time: { ...UNKNOWN_TIME, high: () => highMs } },
     new SuspendAwareClock(new VirtualClock()),
     {} as Fetcher,
     () => assert.fail(),

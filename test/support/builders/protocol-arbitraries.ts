@@ -757,6 +757,7 @@ export const supportItem: fc.Arbitrary<SupportItem> = fc.oneof(
   fc.record({ kind: fc.constant('fortify' as const), groups: watchedGroups }),
   fc.record({ kind: fc.constant('fortified' as const), supportEpoch: u48, groups: watchedGroups }),
   fc.record({ kind: fc.constant('frames' as const), framesPerMessage: fc.nat(255) }),
+  fc.record({ kind: fc.constant('time' as const), lowMs: fc.maxSafeNat() }),
 )
 
 export function snapshotMessage(state: MembershipState): Message {

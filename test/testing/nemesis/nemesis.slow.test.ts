@@ -18,6 +18,7 @@ const COUNTED_AS: Readonly<Record<string, readonly string[]>> = {
   disconnect: ['disconnect'],
   pause: ['pause'],
   sleep: ['machine-sleep'],
+  freeze: ['machine-freeze'],
   kill: ['crash-kill'],
   'power-loss': ['crash-power'],
   'die-inside': ['died-inside'],
