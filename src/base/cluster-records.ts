@@ -17,6 +17,11 @@ export const FORMATS_SETTING = 'cluster.formats'
 export const POLICY_SETTING = 'cluster.policy'
 /** A stored access token, followed by its name. See `storedToken`. */
 export const TOKEN_SETTING_PREFIX = 'tokens.'
+/**
+ * The number of the latest revocation of a token. See `store/heartbeats/revocations.ts`. The name of a token has no dot,
+ * and every release that stores tokens accepts and hides it.
+ */
+export const REVOCATION_SETTING = `${TOKEN_SETTING_PREFIX}revocation.latest`
 /** A range whose shard boundaries are kept, followed by an id. See `keptRangesIn`. */
 export const KEPT_RANGE_SETTING_PREFIX = 'kept.'
 /** A confirmed difference between replicas, followed by an id. See `findings.ts`. */
@@ -49,6 +54,12 @@ const RECORD_KINDS: readonly RecordKind[] = [
 /** Returns undefined for an ordinary setting, and for a record of a newer release. */
 export function recordKindOf(setting: string): RecordKind | undefined {
   return RECORD_KINDS.find(({ name }) => (name.endsWith('.') ? setting.startsWith(name) : setting === name))
+}
+
+/** Returns 0 if no token was ever revoked. */
+export function revocationIn(settings: ReadonlyMap<string, unknown>): number {
+  const revocation = settings.get(REVOCATION_SETTING)
+  return typeof revocation === 'number' && Number.isSafeInteger(revocation) ? Math.max(0, revocation) : 0
 }
 
 export type Policy = ReadonlyMap<string, number | string>

@@ -23,8 +23,10 @@ export {
   KEPT_RANGE_SETTING_PREFIX,
   POLICY_SETTING,
   type Policy,
+  REVOCATION_SETTING,
   recordedPolicy,
   recordKindOf,
+  revocationIn,
   TOKEN_SETTING_PREFIX,
   toPolicy,
 } from './cluster-records.ts'

@@ -44,3 +44,6 @@ export const WAIT_MS_MAX = 10 * 60_000
 
 /** The most that a gateway caches of encoded watch events, which is enough for the largest change in JSON. */
 export const ENCODED_CHANGES_BYTES_MAX = 32 * 1024 * 1024
+
+/** How long a request or a response waits for the current list of stored tokens. */
+export const TOKEN_LIST_WAIT_MS = 1_000

@@ -8,7 +8,7 @@ import type { SlowPort } from './http/slow-request.ts'
 import type { AccessToken } from './middleware/access.ts'
 import type { DebugPort } from './ports/debug-port.ts'
 import type { EventsPort, QueryDiagnostics, RpcLogPort } from './ports/history-port.ts'
-import type { SettingsPort } from './ports/settings-port.ts'
+import type { RevocationsPort, SettingsPort } from './ports/settings-port.ts'
 
 /** Whether the process can serve; `reasons` is empty when it can. */
 export interface Readiness {
@@ -113,6 +113,8 @@ export interface GatewayOptions {
   readonly settings?: SettingsPort
   /** Brings the stored tokens up to date through `setClusterSettings`. Resolves with false if `waitMs` passes first. */
   readonly refreshSettings?: (waitMs: number) => Promise<boolean>
+  /** Omitted if no other process can know of a revocation before this one. */
+  readonly revocations?: RevocationsPort
   /** More members of `GET /stats`. */
   readonly stats?: () => Readonly<Record<string, unknown>>
   /** Without tokens, requests are not authenticated. */

@@ -308,6 +308,7 @@ function connectStore({ options, storage, transport, closers }: Resources, store
       if (gate?.admitsItems(from, theirs) !== false) store.onItems(from, lane, items, theirs)
     },
     onRequest: (request) => (gate ?? store).onRequest(request),
+    onWatermark: store.revocations.hear,
     onState: (state) => {
       if (state === 'open') {
         membership.query()

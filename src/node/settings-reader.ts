@@ -1,9 +1,9 @@
 /** Confirms a process's cached cluster settings with linearizable reads from the placement driver. */
-import { Cancellation, type Clock, type Timer } from '../base/index.ts'
+import { Cancellation, type Clock, revocationIn, type Timer } from '../base/index.ts'
 import type { JsonValue } from '../machine/index.ts'
 import { FlotillaError } from '../protocol/index.ts'
 import type { AdminRouter } from '../router/index.ts'
-import type { SettingsCache } from '../store/index.ts'
+import type { Revocations, SettingsCache } from '../store/index.ts'
 
 /** Short, because the placement group may be electing a leader and the next read retries. */
 const READ_TIMEOUT_MS = 1_000
@@ -16,6 +16,7 @@ export class SettingsReader {
   readonly #clock: Clock
   readonly #admin: Pick<AdminRouter, 'operate'>
   readonly #cache: SettingsCache
+  readonly #revocations: Revocations
   readonly #waiters = new Set<(isRead: boolean) => void>()
   #keepsConfirmed = false
   /** A read, or the pause after it, is in progress. */
@@ -24,10 +25,12 @@ export class SettingsReader {
   #pause: Timer | undefined
   #reread: Timer | undefined
 
-  constructor(clock: Clock, admin: Pick<AdminRouter, 'operate'>, cache: SettingsCache) {
+  constructor(clock: Clock, admin: Pick<AdminRouter, 'operate'>, revocations: Revocations) {
     this.#clock = clock
     this.#admin = admin
-    this.#cache = cache
+    this.#cache = revocations.cache
+    this.#revocations = revocations
+    revocations.onBehind = () => void this.#readIfNeeded()
   }
 
   /** Reads periodically and whenever the cache is unconfirmed, so that an outage of the driver finds it confirmed. */
@@ -64,7 +67,8 @@ export class SettingsReader {
   }
 
   async #readIfNeeded(): Promise<void> {
-    const isNeeded = this.#waiters.size > 0 || (this.#keepsConfirmed && !this.#cache.isConfirmed)
+    const isNeeded =
+      this.#waiters.size > 0 || this.#revocations.needsRead || (this.#keepsConfirmed && !this.#cache.isConfirmed)
     if (!isNeeded || this.#isBusy || this.#stop.aborted) return
     this.#isBusy = true
     // A caller that arrives during the read may know of a later change, so it waits for the next one.
@@ -79,11 +83,14 @@ export class SettingsReader {
 
   async #read(): Promise<boolean> {
     const versionBefore = this.#cache.config.version
+    const heardBefore = this.#revocations.latest
     const options = { timeoutMs: READ_TIMEOUT_MS, signal: this.#stop }
     try {
       const document = await this.#admin.operate({ what: 'show-settings' }, options)
       const { version, settings } = document as { version: number; settings: Record<string, JsonValue> }
-      this.#cache.confirm({ version, settings: new Map(Object.entries(settings)) }, versionBefore)
+      const config = { version, settings: new Map(Object.entries(settings)) }
+      this.#cache.confirm(config, versionBefore)
+      this.#revocations.verify(heardBefore, revocationIn(config.settings))
       return true
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error

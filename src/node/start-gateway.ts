@@ -32,7 +32,7 @@ import type { Gateway } from '../gateway/index.ts'
 import { ConflictObserver } from '../identity/index.ts'
 import { createLogger, createMetrics, takeCpuProfile, takeHeapProfile } from '../observe/index.ts'
 import { FollowingRouter } from '../router/index.ts'
-import { SettingsCache } from '../store/index.ts'
+import { Revocations, SettingsCache } from '../store/index.ts'
 import { COMMIT, systemClock as clock, systemRandom as random, uniqueName, VERSION } from '../system/index.ts'
 import { discoverCluster, openNatsTransport, type Transport } from '../transport/index.ts'
 import { ClusterContact } from './cluster-contact.ts'
@@ -58,6 +58,7 @@ interface Telemetry {
 
 interface Connection {
   readonly transport: Transport
+  readonly revocations: Revocations
   readonly router: RouterWithFeatures
   readonly following: FollowingRouter
   readonly contact: ClusterContact
@@ -96,10 +97,9 @@ export async function startGatewayProcess(
   }
   try {
     reach = await connectToStores(config, telemetry)
-    const { contact, router, following, isOutnumbered } = reach
-    const settingsCache = new SettingsCache()
-    const settings = followSettings({ config, sources }, settingsCache, telemetry)
-    settingsReader = new SettingsReader(clock, following.admin, settingsCache)
+    const { contact, router, following, revocations, isOutnumbered } = reach
+    const settings = followSettings({ config, sources }, revocations.cache, telemetry)
+    settingsReader = new SettingsReader(clock, following.admin, revocations)
     contact.start(following.admin, settingsReader)
     let isStopping = false
     const notReady = (): string[] =>
@@ -160,10 +160,12 @@ async function connectToStores(config: Config, { logger, processEvents, tracing 
   const connection = natsConnection(config, logger)
   const address = `gateway-${uniqueName()}`
   const transport = await openNatsTransport({ ...connection, address, incarnation: '', role: 'client' })
+  const revocations = new Revocations(new SettingsCache(), transport, clock, 'gateway')
   transport.start({
     // A gateway receives only responses.
     onItems: () => {},
     onRequest: () => {},
+    onWatermark: revocations.hear,
     onState: (state) => processEvents.bus.emit({ type: `transport_${state}` }),
   })
   // The transport already logs broker problems.
@@ -189,7 +191,7 @@ async function connectToStores(config: Config, { logger, processEvents, tracing 
   const conflicts = new ConflictObserver(transport, clock)
   const isOutnumbered = (): boolean => conflicts.isOutnumbered(following.follower.identity)
   await following.follower.started
-  return { transport, router: following.router, following, contact, memory, isOutnumbered }
+  return { transport, revocations, router: following.router, following, contact, memory, isOutnumbered }
 }
 
 /** Applies cluster-wide settings as they change. */
@@ -273,6 +275,7 @@ async function openGateway(parts: {
     },
     settings,
     refreshSettings: parts.settingsReader.refresh,
+    revocations: reach.revocations,
     tracer: telemetry.tracing,
     slow,
     recall: async (topic, query) => (topic === 'slow' ? slow.query(topic, query) : undefined),

@@ -131,7 +131,7 @@ export async function startNode(
     readiness = new ReadinessEvents(events, systemClock, () => opened.notReady())
     const chosenDefaults = () => chosenDefaultsOf(opened, memoryBytes, host)
     const settings = new DynamicSettings({ config, sources, chosenDefaults }, opened.store.settings, events)
-    settingsReader = new SettingsReader(systemClock, opened.router.admin, opened.store.settings)
+    settingsReader = new SettingsReader(systemClock, opened.router.admin, opened.store.revocations)
     settingsReader.keepConfirmed()
     let feeds: Feeds | undefined
     const described = () => feeds?.describe() ?? []
@@ -354,6 +354,7 @@ async function openGateway(
     },
     settings,
     refreshSettings: parts.settingsReader.refresh,
+    revocations: node.store.revocations,
     tracer: tracing,
     rpcLog,
     slow,

@@ -44,6 +44,8 @@ export {
   preconditionFailed,
   staleEpoch,
   timeout,
+  tokenListOutdated,
+  tokenRevoked,
 } from './errors/error-values.ts'
 export { clusterReplaced, type ErrorCode, type ErrorValue, FlotillaError, type Outcome } from './errors/errors.ts'
 export { IdentityError } from './errors/identity-error.ts'

@@ -34,7 +34,7 @@ const SCAN_KEYS_ONLY = 4
 const BOUND_BYTES_MAX = LIMITS.keyBytesMax + 1
 
 const EXTENDED = 0x80
-/** The extensions that each kind accepts. A decoder ignores the others. */
+/** The extensions that each kind accepts, besides `revocation`. A decoder ignores the others. */
 const EXTENSIONS_OF: Partial<Record<Request['kind'], readonly (keyof Extensions)[]>> = {
   write: ['trace', 'withPlace', 'isDeferrable', 'usesReserve', 'origin', 'isControl', 'tokenName', 'isOverdue'],
   get: ['trace', 'voucher', 'withTtls', 'precedence'],
@@ -85,26 +85,28 @@ export function encodeVouched(request: Request, vouched: Voucher | undefined): U
 function encodeDeclared(request: Request): Uint8Array {
   const { code, fields } = REQUEST_TABLE.of(request.kind)
   const packed = pack(toPlain(fields, request))
-  return new ByteWriter(2 + packed.length).u8(FORMAT).u8(code).bytes(packed).finish()
+  // A declared field may have the name of another extension.
+  return begin(code, { revocation: request.revocation }, 2 + packed.length)
+    .bytes(packed)
+    .finish()
 }
 
 /** Writes the format, the kind and any extensions. `bytes` is the size of the request without extensions. */
-function hot(request: Request & { kind: 'write' | 'get' | 'scan' }, bytes: number, voucher?: Voucher): ByteWriter {
-  const added = extensionBytes(request, voucher)
+function begin(code: number, extensions: Extensions, bytes: number, voucher?: Voucher): ByteWriter {
+  const added = extensionBytes(extensions, voucher)
   const writer = new ByteWriter(bytes + added).u8(FORMAT)
-  const code = DATA_CODES[request.kind]
-  return added === 0 ? writer.u8(code) : writeExtensions(writer.u8(code | EXTENDED), request, voucher)
+  return added === 0 ? writer.u8(code) : writeExtensions(writer.u8(code | EXTENDED), extensions, voucher)
 }
 
 function encodeWrite(request: Request & { kind: 'write' }): Uint8Array {
-  const writer = hot(request, WRITE_HEADER_BYTES + request.command.length)
+  const writer = begin(DATA_CODES.write, request, WRITE_HEADER_BYTES + request.command.length)
   return writer.u48(request.shard).u32(request.rangeEpoch).bytes(request.command).finish()
 }
 
 function encodeGet(request: Request & { kind: 'get' }, voucher: Voucher | undefined): Uint8Array {
   let bytes = GET_HEADER_BYTES
   for (const key of request.keys) bytes += 2 + key.length
-  const writer = hot(request, bytes, voucher)
+  const writer = begin(DATA_CODES.get, request, bytes, voucher)
     .u48(request.shard)
     .u32(request.rangeEpoch)
     .flag(request.consistency === 'stale')
@@ -119,7 +121,7 @@ function encodeScan(request: Request & { kind: 'scan' }, voucher: Voucher | unde
     (request.end === undefined ? 0 : SCAN_HAS_END) |
     (request.reverse ? SCAN_REVERSE : 0) |
     (request.keysOnly ? SCAN_KEYS_ONLY : 0)
-  return hot(request, SCAN_HEADER_BYTES + request.start.length + end.length, voucher)
+  return begin(DATA_CODES.scan, request, SCAN_HEADER_BYTES + request.start.length + end.length, voucher)
     .u48(request.shard)
     .u32(request.rangeEpoch)
     .flag(request.consistency === 'stale')
@@ -151,6 +153,7 @@ export function decodeRequest(bytes: Uint8Array): Decoded<Request> {
   const open = value as Partial<Record<keyof Extensions, unknown>>
   for (const name of EXTENSIONS_OF[value.kind] ?? NONE)
     if (extensions[name] !== undefined) open[name] = extensions[name]
+  if (extensions.revocation !== undefined) open.revocation = extensions.revocation
   return request
 }
 

@@ -20,6 +20,7 @@
  *   21   any     the name of the writer's access token
  *   22   0       the prepare is admitted even if it blocks a request that has priority
  *   32   4       milliseconds until the deadline of the ticket's transaction
+ *   33   8       the latest revocation in the list that holds the caller's stored token; on any kind of request
  */
 import { bytesToLatin1, type TraceContext } from '../base/index.ts'
 import { ByteReader, type ByteWriter } from '../machine/index.ts'
@@ -40,6 +41,8 @@ const TAG_ORIGIN = 10
 const TAG_TOKEN = 21
 const TAG_REMAINING = 32
 const REMAINING_BYTES = 4
+const TAG_REVOCATION = 33
+const REVOCATION_BYTES = 8
 const TAG_ESSENTIAL = 0x80
 /** The extensions without a value. */
 const FLAGS = [
@@ -58,11 +61,12 @@ export interface Extensions extends Partial<Record<(typeof FLAGS)[number]['name'
   precedence?: QueueTicket | undefined
   tokenName?: string | undefined
   origin?: DeleteOrigin | undefined
+  revocation?: number | undefined
 }
 
 /** The encoded size, or 0 without extensions. The voucher is separate, because it is added when a read is sent. */
 export function extensionBytes(extensions: Extensions, voucher: Voucher | undefined): number {
-  const { trace, precedence, origin, tokenName } = extensions
+  const { trace, precedence, origin, tokenName, revocation } = extensions
   let bytes =
     (trace === undefined ? 0 : ITEM_HEADER_BYTES + TRACE_CONTEXT_BYTES) +
     (voucher === undefined ? 0 : ITEM_HEADER_BYTES + VOUCHER_BYTES) +
@@ -70,13 +74,14 @@ export function extensionBytes(extensions: Extensions, voucher: Voucher | undefi
     (precedence === undefined ? 0 : ITEM_HEADER_BYTES + QUEUE_TICKET_BYTES) +
     (precedence?.remainingMs === undefined ? 0 : ITEM_HEADER_BYTES + REMAINING_BYTES) +
     (tokenName === undefined ? 0 : ITEM_HEADER_BYTES + tokenName.length) +
+    (revocation === undefined ? 0 : ITEM_HEADER_BYTES + REVOCATION_BYTES) +
     (origin === undefined ? 0 : originBytes(origin))
   for (const { name } of FLAGS) if (extensions[name] === true) bytes += ITEM_HEADER_BYTES
   return bytes === 0 ? 0 : LENGTH_BYTES + bytes
 }
 
 export function writeExtensions(writer: ByteWriter, extensions: Extensions, voucher: Voucher | undefined): ByteWriter {
-  const { trace, precedence, origin, tokenName } = extensions
+  const { trace, precedence, origin, tokenName, revocation } = extensions
   writer.u16(extensionBytes(extensions, voucher) - LENGTH_BYTES)
   if (trace !== undefined) writeTraceContext(writer.u8(TAG_TRACE).u8(TRACE_CONTEXT_BYTES), trace)
   if (voucher !== undefined) writer.u8(TAG_VOUCHER).u8(VOUCHER_BYTES).u48(voucher.replica).u53(voucher.term)
@@ -87,6 +92,7 @@ export function writeExtensions(writer: ByteWriter, extensions: Extensions, vouc
   if (precedence?.remainingMs !== undefined) writer.u8(TAG_REMAINING).u8(REMAINING_BYTES).u32(precedence.remainingMs)
   if (origin !== undefined) for (const [tag, text] of originItems(origin)) writer.u8(tag).u8(text.length).latin1(text)
   if (tokenName !== undefined) writer.u8(TAG_TOKEN).u8(tokenName.length).latin1(tokenName)
+  if (revocation !== undefined) writer.u8(TAG_REVOCATION).u8(REVOCATION_BYTES).u53(revocation)
   return writer
 }
 
@@ -118,6 +124,7 @@ export function readExtensions(reader: ByteReader): Extensions | string {
       found.precedence = readQueueTicket(new ByteReader(bytes))
     if (tag === TAG_REMAINING && bytes.length === REMAINING_BYTES && found.precedence !== undefined)
       found.precedence = { ...found.precedence, remainingMs: new ByteReader(bytes).u32() }
+    if (tag === TAG_REVOCATION && bytes.length === REVOCATION_BYTES) found.revocation = new ByteReader(bytes).u53()
     if (tag === TAG_TOKEN) found.tokenName = bytesToLatin1(bytes)
     if (bytes.length === 0) for (const flag of FLAGS) if (flag.tag === tag) found[flag.name] = true
     const field = tag >= TAG_ORIGIN ? ORIGIN_FIELDS[tag - TAG_ORIGIN] : undefined

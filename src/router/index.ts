@@ -3,6 +3,7 @@
  * the public client are built on it.
  */
 
+export { authorized, requireAuthority } from './authority.ts'
 export type { Channel, LocalStore } from './channel.ts'
 export { type AdminHooks, DRIVER_WAIT_MS } from './cluster-admin.ts'
 export { createRouter } from './create-router.ts'
@@ -12,6 +13,7 @@ export { deadlineOf, until } from './route.ts'
 export type { RoutingContext } from './routing-context.ts'
 export type {
   AdminRouter,
+  Authority,
   BatchItemResponse,
   CallAccount,
   CallOptions,

@@ -19,6 +19,7 @@
  * - Once an attempt of an idempotent write has an unknown outcome, the call never fails with the outcome `none`,
  *   because that attempt may still be applied. Only `STALE_EPOCH` passes, to a caller that partitions the request
  *   again.
+ * - No attempt is sent for a stored token that is revoked or may be. The call fails, or waits for the list of tokens.
  * - A call settles once. It retries until its deadline, with pauses of at most 200 ms.
  *
  * A request that can be resent gets 2 s per attempt, doubled whenever that expires, so that a slow shard does not miss
@@ -45,6 +46,8 @@ import {
   type Request,
   type RequestKind,
   type RequestOf,
+  tokenListOutdated,
+  tokenRevoked,
   unexpectedReply,
 } from '../protocol/index.ts'
 import type { RequestFailure } from '../transport/index.ts'
@@ -53,7 +56,7 @@ import type { IdempotentRetry } from './idempotent-retry.ts'
 import { namingOlderStore } from './older-store.ts'
 import type { RoutingContext } from './routing-context.ts'
 import { requestTraced } from './traced-request.ts'
-import type { CallAccount, CallOptions, Detour } from './types.ts'
+import type { Authority, CallAccount, CallOptions, Detour } from './types.ts'
 
 /** The longest wait for an election before the call fails with NO_LEADER. */
 const LEADERLESS_WAIT_MS = 5_000
@@ -159,6 +162,11 @@ export class RoutedCall<Kind extends RequestKind> {
       this.#timeOut()
       return
     }
+    const { authority } = this.#options
+    if (authority !== undefined && authority.state !== 'valid') {
+      this.#withhold(authority)
+      return
+    }
     const shard = this.#target.shard()
     if (shard === undefined) {
       this.#attemptWithMap(remainingMs)
@@ -170,6 +178,7 @@ export class RoutedCall<Kind extends RequestKind> {
       return
     }
     this.#kind = request.kind as Kind
+    if (authority !== undefined) request.revocation = authority.revocation
     const { trace, usesReserve, isControl, tokenName } = this.#options
     if (request.kind === 'write' && (usesReserve || isControl || tokenName !== undefined)) {
       const write: AdmissionFields = request
@@ -197,6 +206,15 @@ export class RoutedCall<Kind extends RequestKind> {
     const done = (reply: Reply | RequestFailure): void => this.#admit(reply, shard, store)
     if (trace === undefined) channel.request(store, request, timeoutMs, done, remainingMs)
     else requestTraced(this.#context, { store, request, timeoutMs, remainingMs, trace, attempt: this.#attempts }, done)
+  }
+
+  #withhold({ state }: Authority): void {
+    if (state === 'revoked') {
+      this.#fail(tokenRevoked())
+      return
+    }
+    this.#lastError = tokenListOutdated()
+    this.#retryAfterBackoff()
   }
 
   /** A failed probe counts as an attempt that was not sent. */

@@ -46,10 +46,20 @@ export interface CallOptions {
   readonly memory?: Reservation | undefined
   /** The caller's access token. Stores charge writes, snapshots and queued commands to its share. */
   readonly tokenName?: string | undefined
+  /** Set if the caller's token is a stored one. Each attempt is sent only while it is valid. */
+  readonly authority?: Authority | undefined
   /** Admits the write at the disk reserve, because it leads to deletions. */
   readonly usesReserve?: boolean | undefined
   /** Marks a write that may renew or release a lease. The router recognises a conditional `touch` by itself. */
   readonly isControl?: boolean | undefined
+}
+
+/** The current state of a stored token. See `store/heartbeats/revocations.ts`. */
+export interface Authority {
+  /** `uncertain` while this process knows of a revocation that its list of tokens lacks. */
+  readonly state: 'valid' | 'uncertain' | 'revoked'
+  /** The latest revocation in that list. */
+  readonly revocation: number
 }
 
 /** Collects shard requests for the slow-request log. It only keeps references, so fast requests cost little. */

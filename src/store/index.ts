@@ -1,6 +1,7 @@
 /** The multi-Raft host: the store loop, request handling, replica lifecycle, Raft snapshots and background tasks. */
 
 export { FRESH_MS } from './heartbeats/cluster-clock.ts'
+export { Revocations } from './heartbeats/revocations.ts'
 export { SettingsCache } from './heartbeats/settings-cache.ts'
 export type { ReplicaCreation } from './lifecycle/replica-creation.ts'
 export { beginInstall } from './raft-snapshots/install-snapshot.ts'

@@ -32,6 +32,7 @@ import { StallGuard } from './health/stall-guard.ts'
 import { ClusterClock } from './heartbeats/cluster-clock.ts'
 import { Formats } from './heartbeats/formats.ts'
 import { HeartbeatSender } from './heartbeats/heartbeat-sender.ts'
+import { Revocations } from './heartbeats/revocations.ts'
 import { SettingsCache } from './heartbeats/settings-cache.ts'
 import { IdFence } from './lifecycle/id-fence.ts'
 import { Inbox } from './lifecycle/inbox.ts'
@@ -64,6 +65,7 @@ export class Store implements RequestContext {
   readonly bulk: BulkService
   readonly map = new MapCache()
   readonly settings = new SettingsCache()
+  readonly revocations: Revocations
   readonly time: ClusterClock
   readonly formats = new Formats(this, () => this.#heartbeats.expedite())
   readonly fence = new IdFence(this, (upTo) => this.#lifecycle.quarantine.fenced(upTo))
@@ -115,6 +117,7 @@ export class Store implements RequestContext {
 
   constructor(options: StoreOptions) {
     this.options = options
+    this.revocations = new Revocations(this.settings, options.transport, options.clock, 'store')
     this.budgets = new SnapshotBudgets(options.clock)
     this.bulk = new BulkService(options, this.budgets.pacer)
     this.#startedMs = options.clock.nowMs()

@@ -38,7 +38,7 @@ import { authenticateWires } from './authenticated-wire.ts'
 import { CHANNELS, type Channel, CONTROL, channelOfLane, REQUEST } from './channels.ts'
 import { clientIncarnation } from './client-binding.ts'
 import { Counters } from './counters.ts'
-import { FRAME_VERSION, ITEM, REPLY, REQUEST_ENTRY } from './frame.ts'
+import { encodeWatermark, FRAME_VERSION, ITEM, REPLY, REQUEST_ENTRY } from './frame.ts'
 import { FrameAuthenticator, type FrameKeys } from './frame-authenticator.ts'
 import { InboundLag } from './inbound-lag.ts'
 import { TRANSPORT_LIMITS } from './limits.ts'
@@ -272,6 +272,10 @@ export class FrameTransport implements Transport {
   lastFrameMs(peer: PeerAddress): number {
     const known = this.#peers.find(peer)
     return known === undefined || known.session === 0 ? Number.NEGATIVE_INFINITY : known.lastFrameMs
+  }
+
+  setWatermark(watermark: number): void {
+    this.#sender.watermark = watermark === 0 ? undefined : encodeWatermark(watermark)
   }
 
   joinFramesTo(peer: PeerAddress): void {

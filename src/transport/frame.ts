@@ -25,6 +25,9 @@
  * | 5    |                               | probe: requests a grant                                         |
  * | 6    | complete                      | goodbye; 1 if every request from the receiver got a response    |
  *
+ * No request has the id 0. A response with that id holds the sender's watermark in 8 bytes, and is the last entry of its
+ * frame. Release 0.7.0 counts it as a late response, but would drop a frame with a new kind or header value.
+ *
  * A broker message carries one frame. If the peer has announced support, a message on the Raft subject may carry a Raft
  * frame followed by a request frame.
  *
@@ -55,6 +58,24 @@ export const HEADER_VALUES = 7
 export const HEADER_BYTES = TRANSPORT_LIMITS.addressCharsMax + TRANSPORT_LIMITS.incarnationCharsMax + 64
 /** Upper bound on an entry's overhead. It is charged as credit, so that empty bodies are flow-controlled too. */
 export const ENTRY_BYTES = 32
+
+export const WATERMARK_ID = 0
+const WATERMARK_BYTES = 8
+/** The credit that a watermark consumes. Its encoding fits into the slack of `HEADER_BYTES`. */
+export const WATERMARK_COST = ENTRY_BYTES + WATERMARK_BYTES
+
+export function encodeWatermark(watermark: number): Uint8Array {
+  const bytes = Buffer.alloc(WATERMARK_BYTES)
+  bytes.writeBigUInt64BE(BigInt(watermark))
+  return bytes
+}
+
+/** Returns 0 for a malformed one. */
+function decodeWatermark(bytes: Uint8Array): number {
+  let watermark = 0
+  for (let i = 0; i < bytes.length; i++) watermark = watermark * 256 + (bytes[i] as number)
+  return bytes.length === WATERMARK_BYTES && Number.isSafeInteger(watermark) ? watermark : 0
+}
 
 /** The number of values in an entry, including its kind; 0 for an unknown kind. */
 export function entryValues(kind: number): number {
@@ -93,6 +114,8 @@ export class FrameReader {
   toSession = 0
   sent = 0
   grant = 0
+  /** See `Transport.setWatermark`; 0 if the frame has none. */
+  watermark = 0
   /** Whether the sender requests a grant. */
   probe = false
   /** Whether the sender is closing, and if so whether it responded to every request. */
@@ -129,6 +152,7 @@ export class FrameReader {
   #read(bytes: Uint8Array, from: number): boolean {
     if (bytes.length > LIMITS.frameBytesMax) return false
     this.count = 0
+    this.watermark = 0
     this.probe = false
     this.goodbye = 'none'
     this.cost = 0
@@ -164,8 +188,14 @@ export class FrameReader {
         return this.#add(kind, kind, 0, 0, 0, reader.bin())
       case REQUEST_ENTRY:
         return this.#add(kind, kind, reader.uint(), reader.uint(), 0, reader.bin())
-      case REPLY:
-        return this.#add(kind, kind, reader.uint(), 0, 0, reader.bin())
+      case REPLY: {
+        const id = reader.uint()
+        const body = reader.bin()
+        if (id !== WATERMARK_ID) return this.#add(kind, kind, id, 0, 0, body)
+        this.watermark = decodeWatermark(body)
+        this.cost += ENTRY_BYTES + body.length
+        return true
+      }
       case FRAGMENT_FIRST:
         return this.#add(kind, reader.uint(), reader.uint(), reader.uint(), reader.uint(), reader.bin())
       case FRAGMENT_NEXT: {

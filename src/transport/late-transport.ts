@@ -14,6 +14,7 @@ export class LateTransport implements Transport {
   readonly #soon: (run: () => void) => void
   #real: Transport | undefined
   #handlers: TransportHandlers | undefined
+  #watermark = 0
   #isClosed = false
 
   /** `soon` schedules a callback after the current event-loop turn. */
@@ -26,6 +27,7 @@ export class LateTransport implements Transport {
   async become(real: Transport): Promise<void> {
     assert(this.#real === undefined && real.address === this.address, `${this.address} cannot become ${real.address}`)
     this.#real = real
+    real.setWatermark(this.#watermark)
     if (this.#isClosed) await real.close()
     else if (this.#handlers !== undefined) real.start(this.#handlers)
   }
@@ -87,6 +89,11 @@ export class LateTransport implements Transport {
 
   flush(): void {
     this.#real?.flush()
+  }
+
+  setWatermark(watermark: number): void {
+    this.#watermark = watermark
+    this.#real?.setWatermark(watermark)
   }
 
   joinFramesTo(peer: PeerAddress): void {

@@ -6,6 +6,7 @@
 import { assert } from '../base/index.ts'
 import { Assembly, type AssemblyBudget } from './assembly.ts'
 import { CHANNELS, type Channel } from './channels.ts'
+import { WATERMARK_COST } from './frame.ts'
 import { TRANSPORT_LIMITS } from './limits.ts'
 import { Outbox, type OutboxIdentity, type OutgoingFrame } from './outbox.ts'
 import { sessionGeneration } from './session.ts'
@@ -164,7 +165,7 @@ export class Stream {
   }
 
   mayLeave(frame: OutgoingFrame): boolean {
-    return this.#sent + frame.bytes <= this.#granted
+    return this.#sent + frame.bytes + WATERMARK_COST <= this.#granted
   }
 
   /** Consumes credit for `frame` and returns `sent` for its header. */

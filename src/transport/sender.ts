@@ -5,7 +5,18 @@
 import { type Clock, FLOW, LIMITS, type Timer, unreachable } from '../base/index.ts'
 import { type Channel, RAFT, REQUEST } from './channels.ts'
 import type { Counters } from './counters.ts'
-import { FrameWriter, GOODBYE, HEADER_BYTES, ITEM, type MessageKind, PROBE, REPLY, REQUEST_ENTRY } from './frame.ts'
+import {
+  FrameWriter,
+  GOODBYE,
+  HEADER_BYTES,
+  ITEM,
+  type MessageKind,
+  PROBE,
+  REPLY,
+  REQUEST_ENTRY,
+  WATERMARK_COST,
+  WATERMARK_ID,
+} from './frame.ts'
 import { GrantGate } from './grant-gate.ts'
 import { TRANSPORT_LIMITS } from './limits.ts'
 import { filterFrame, frameHeader, type Outbox, type OutboxIdentity, type OutgoingFrame } from './outbox.ts'
@@ -18,6 +29,8 @@ export class Sender {
   /** Streams that wait for credit. */
   readonly blocked = new Set<Stream>()
   readonly grants: GrantGate
+  /** Encoded. It is added when a frame leaves, so it is at least the watermark at which each message was queued. */
+  watermark: Uint8Array | undefined
   readonly #identity: OutboxIdentity
   readonly #clock: Clock
   readonly #wires: readonly Wire[]
@@ -184,7 +197,7 @@ export class Sender {
         this.#counters.itemsDropped++
         return false
       case REPLY:
-        if (!keepReplies) this.#counters.repliesDropped++
+        if (!keepReplies && id !== WATERMARK_ID) this.#counters.repliesDropped++
         return keepReplies
       case REQUEST_ENTRY:
         if (!keepRequests) failed.push(id)
@@ -217,8 +230,8 @@ export class Sender {
     if (first.bytes + second.bytes > bytesMax) return
     raft.outbox.take(first)
     requests.outbox.take(second)
-    this.#fillHeader(raft, first.values, raft.pay(first))
-    this.#fillHeader(requests, second.values, requests.pay(second))
+    this.#fillHeader(raft, first.values, this.#pay(raft, first))
+    this.#fillHeader(requests, second.values, this.#pay(requests, second))
     const bytes = this.#writer.writeBoth(first.values, second.values)
     if (this.#publishBytes(raft, bytes)) this.#counters.framesSent++
     else for (const frame of [first, second]) this.#dropUnpublished(frame)
@@ -267,8 +280,17 @@ export class Sender {
 
   #send(stream: Stream, frame: OutgoingFrame): void {
     stream.outbox.take(frame)
-    if (!this.#publish(stream, frame.values, stream.pay(frame))) this.#dropUnpublished(frame)
+    if (!this.#publish(stream, frame.values, this.#pay(stream, frame))) this.#dropUnpublished(frame)
     stream.outbox.recycle(frame)
+  }
+
+  /** Completes a frame that has left the outbox, and returns `sent` for its header. */
+  #pay(stream: Stream, frame: OutgoingFrame): number {
+    if (this.watermark !== undefined) {
+      frame.values.push(REPLY, WATERMARK_ID, this.watermark)
+      frame.bytes += WATERMARK_COST
+    }
+    return stream.pay(frame)
   }
 
   /** Handles a failed publish: the connection just closed, or the broker's payload limit shrank. */

@@ -47,6 +47,8 @@ export interface TransportHandlers {
   onItems(from: PeerAddress, lane: Lane, items: readonly Uint8Array[], incarnation: string): void
   onRequest(request: IncomingRequest): void
   onState(state: 'open' | 'reconnecting' | 'closed'): void
+  /** Receives the watermark of a frame, before any of its items, requests and responses. */
+  onWatermark?(from: PeerAddress, watermark: number): void
   /** Receives a broadcast sent with `announce`. */
   onAnnouncement?(announcement: Uint8Array): void
 }
@@ -132,6 +134,8 @@ export interface Transport {
    * unknown.
    */
   isTaken(address: PeerAddress): Promise<boolean | undefined>
+  /** Adds a safe integer to every later frame that carries a message, on all lanes. 0 adds nothing. */
+  setWatermark(watermark: number): void
   /** Records that the peer's current instance accepts two frames in one message. */
   joinFramesTo(peer: PeerAddress): void
   /**

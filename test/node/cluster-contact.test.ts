@@ -5,7 +5,7 @@ import { setImmediate } from 'node:timers/promises'
 import { ClusterContact } from '../../src/node/cluster-contact.ts'
 import { SettingsReader } from '../../src/node/settings-reader.ts'
 import type { AdminRouter } from '../../src/router/index.ts'
-import { SettingsCache } from '../../src/store/index.ts'
+import { Revocations, SettingsCache } from '../../src/store/index.ts'
 import type { DiscoveredCluster, Transport } from '../../src/transport/index.ts'
 import { VirtualClock } from '../support/clocks/virtual-clock.ts'
 
@@ -36,7 +36,8 @@ test('settings of a new bootstrap are adopted once, and a late reply does not un
   const cache = new SettingsCache()
   const adopted: unknown[] = []
   cache.follow(({ settings }) => adopted.push(settings.get('name')))
-  contact.start(admin as unknown as AdminRouter, new SettingsReader(clock, admin, cache))
+  const revocations = new Revocations(cache, {} as Transport, clock, 'gateway')
+  contact.start(admin as unknown as AdminRouter, new SettingsReader(clock, admin, revocations))
   await setImmediate()
   for (let left = polls.length; left > 0; left--) {
     clock.advance(1_000)

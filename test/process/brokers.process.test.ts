@@ -1,8 +1,6 @@
 /** Stores on a cluster of brokers with the shipped `nats.conf`: encrypted routes, and failover behind a balancer. */
 import assert from 'node:assert/strict'
-import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
-import net from 'node:net'
 import path from 'node:path'
 import { type TestContext, test } from 'node:test'
 import tls from 'node:tls'
@@ -13,6 +11,7 @@ import { freePort } from '../../tools/dev/cluster/ports.ts'
 import { CA, type Certificate, CLIENT, SERVER, STRANGER } from '../support/certificates.ts'
 import { ROOT } from '../support/places.ts'
 import { withCluster } from '../support/process-cluster.ts'
+import { startRelay } from '../support/tcp-relay.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 const skip = findNatsServer() === undefined && NATS_SERVER_ABSENT
@@ -21,26 +20,6 @@ const SECRET = 'a value that must not be readable'
 const BOTH_BLOCKS = /^ *# tls \{.*?# \}/gms
 const CLIENT_BLOCK = /^# tls \{.*?# \}/ms
 
-/** Forwards each connection to the port that `choose` returns, and records the traffic. */
-async function startRelay(t: TestContext, choose: () => number, traffic: Buffer[] = []): Promise<number> {
-  const server = net.createServer({ noDelay: true }, (client) => {
-    const upstream = net.connect({ port: choose(), host: '127.0.0.1', noDelay: true })
-    for (const [from, to] of [
-      [client, upstream],
-      [upstream, client],
-    ] as const)
-      from
-        .on('error', () => {})
-        .on('close', () => to.destroy())
-        .on('data', (bytes) => traffic.push(bytes))
-        .pipe(to)
-  })
-  const port = await freePort()
-  await once(server.listen(port, '127.0.0.1'), 'listening')
-  t.after(() => void server.close())
-  return port
-}
-
 /** Starts three brokers with these blocks uncommented. All routes pass through relays. */
 async function startBrokers(t: TestContext, blocks: RegExp) {
   const folder = temporaryDirectory(t)
@@ -48,7 +27,7 @@ async function startBrokers(t: TestContext, blocks: RegExp) {
     writeFileSync(path.join(folder, name), text)
   const traffic: Buffer[] = []
   const routePorts = [await freePort(), await freePort(), await freePort()]
-  const relays = await Promise.all(routePorts.map((port) => startRelay(t, () => port, traffic)))
+  const relays = await Promise.all(routePorts.map(async (port) => (await startRelay(t, () => port, traffic)).port))
   const brokers = await Promise.all(
     routePorts.map(async (port, index) => {
       const config = readFileSync(path.join(ROOT, 'tools/deploy/nats.conf'), 'utf8')
@@ -105,7 +84,7 @@ test('a route requires a certificate from the CA', { skip }, async (t) => {
 test('stores behind one balanced address leave a frozen broker', { skip }, async (t) => {
   const { brokers, folder } = await startBrokers(t, BOTH_BLOCKS)
   let [turn, backends] = [0, 1]
-  const balancer = await startRelay(t, () => brokers[turn++ % backends]?.port ?? 0)
+  const { port: balancer } = await startRelay(t, () => brokers[turn++ % backends]?.port ?? 0)
   const files = { caFile: `${folder}/ca.crt`, certFile: `${folder}/server.crt`, keyFile: `${folder}/server.key` }
   const config = {
     cluster: { id: 'production', bootstrap: { stores: ['s1', 's2', 's3'], shards: 2 } },

@@ -327,7 +327,7 @@ const tag = (from: number, to: number) =>
     .map(([code, bytes]) => [code, bytes.length, ...bytes])
 
 /** Tags are assigned upwards from 1, so this range leaves room for new ones. */
-const unassignedTag = tag(32, 127)
+const unassignedTag = tag(48, 127)
 
 test('extensions of later versions are left out, those that must be understood are refused', () => {
   fc.assert(

@@ -29,6 +29,7 @@ import {
   deadlineOf,
   type RoutingContext,
   raiseRevisions,
+  requireAuthority,
   until,
 } from '../../router/index.ts'
 
@@ -90,6 +91,8 @@ class RebuildCoordinator {
     const rival = replicas.find(({ store, latest }) => store !== keep && latest?.state === 'running')
     if (rival !== undefined) throw conflict('OPERATOR_CONFLICT', shard, `is being rebuilt from store ${rival.store}`)
     if (order.dryRun === true) return undefined
+    // The replies have brought any revocation that these stores know of.
+    requireAuthority(options)
     if (!replicas.some(({ store, isKept }) => store === keep && isKept)) {
       // Another leader may have acknowledged writes that the caller's comparison does not include.
       if (order.epoch !== undefined) throw conflict('PRECONDITION_FAILED', shard, `was not led by ${keep} throughout`)

@@ -1,7 +1,7 @@
 /** The router's side of store compaction: one request to the store itself. */
 import type { StoreId } from '../../../shard-map/index.ts'
 import type { CompactStoreReply } from '../../protocol/index.ts'
-import type { AdminHooks, CallOptions } from '../../router/index.ts'
+import { type AdminHooks, authorized, type CallOptions } from '../../router/index.ts'
 
 export interface StoreCompactionAdmin {
   /** See `COMPACT_STORE`. Rejects with NOT_READY if the store runs an older release. */
@@ -10,7 +10,7 @@ export interface StoreCompactionAdmin {
 
 export function storeCompactionAdmin({ queryUpgraded }: AdminHooks): StoreCompactionAdmin {
   return {
-    compactStore: (store, starts, options = {}) =>
-      queryUpgraded(store, { kind: 'compact-store', starts }, options.timeoutMs),
+    compactStore: async (store, starts, options = {}) =>
+      await queryUpgraded(store, authorized({ kind: 'compact-store', starts }, options), options.timeoutMs),
   }
 }

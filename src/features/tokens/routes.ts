@@ -1,7 +1,16 @@
 /** Routes to create, list and revoke the access tokens that the cluster stores. No response contains a hash. */
 import { createHash, randomBytes } from 'node:crypto'
 import { z } from 'zod'
-import { LIMITS, latin1ToBytes, sleep, TOKEN_SETTING_PREFIX, utf8Decode, utf8Encode } from '../../base/index.ts'
+import {
+  LIMITS,
+  latin1ToBytes,
+  REVOCATION_SETTING,
+  revocationIn,
+  sleep,
+  TOKEN_SETTING_PREFIX,
+  utf8Decode,
+  utf8Encode,
+} from '../../base/index.ts'
 import type { TokenDocument } from '../../gateway/documents/index.ts'
 import {
   type AccessToken,
@@ -178,10 +187,16 @@ async function change(
     if (exchange.query.boolean('dry_run')) return { ...document, unreached: [] }
     exchange.mayHaveWritten = true
     try {
-      const settings = [[TOKEN_SETTING_PREFIX + name, value]] as const
+      const record = [TOKEN_SETTING_PREFIX + name, value] as const
+      // The time keeps the number rising after a recovery or a restore has lost the previous one.
+      const revocation = Math.max(revocationIn(before.settings) + 1, Math.floor(clock.wallMs()))
+      const isRemoval = value === null && tokens.has(name)
+      const settings = isRemoval ? [record, [REVOCATION_SETTING, revocation] as const] : [record]
       const after = kept(
         await requestFromDriver(exchange, { what: 'configure', settings, expectedVersion: before.version, by }),
       )
+      // A token that revokes itself still receives the response.
+      if (name === exchange.grant?.name) exchange.authority = undefined
       port?.update(after.version, after.settings)
       events.emit({ type: value === null ? 'token_revoked' : 'token_created', data: { name, role: document.role, by } })
       return { ...document, unreached: after.unreached }

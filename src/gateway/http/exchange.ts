@@ -1,6 +1,9 @@
 /**
  * The state of one HTTP request: its deadline, grant, memory, trace and metrics. Handlers use it both under
  * Hono and on the fast path. Only the first response is sent, so a handler's response after the deadline is ignored.
+ *
+ * The output for a stored token leaves only while that token is certainly valid. Otherwise it is held, and then sent or
+ * replaced by an error; see `store/heartbeats/revocations.ts`.
  */
 import { validateHeaderValue } from 'node:http'
 import type { Key } from '../../../shard-map/index.ts'
@@ -15,11 +18,20 @@ import {
   Reservation,
 } from '../../base/index.ts'
 import { requestLabel } from '../../protocol/calls/index.ts'
-import { ERROR_TABLE, type ErrorValue, FlotillaError, internal, memoryExhausted } from '../../protocol/index.ts'
+import {
+  ERROR_TABLE,
+  type ErrorValue,
+  FlotillaError,
+  internal,
+  memoryExhausted,
+  tokenListOutdated,
+  tokenRevoked,
+} from '../../protocol/index.ts'
 import type { CallAccount, CallWitness, Served } from '../../router/index.ts'
 import { jsonText } from '../encoding/json-text.ts'
 import { rejection } from '../failures.ts'
-import type { Grant } from '../middleware/access.ts'
+import { TOKEN_LIST_WAIT_MS } from '../limits.ts'
+import type { Grant, StoredAuthority } from '../middleware/access.ts'
 import type { LoadLimiter } from '../middleware/load-limiter.ts'
 import { LEASE_ROUTE } from '../middleware/token-usage.ts'
 import type { Services } from '../services.ts'
@@ -82,6 +94,8 @@ export class Exchange implements BodySink, CallWitness {
   mayHaveWritten = false
   /** What the caller's token allows; undefined where no token was needed. */
   grant: Grant | undefined
+  /** Set for a stored token. A handler passes it to each router call that has an effect. */
+  authority: StoredAuthority | undefined
   /** The limiter that admitted this data request. */
   limiter: LoadLimiter | undefined
   /** Called with the response status. */
@@ -105,6 +119,8 @@ export class Exchange implements BodySink, CallWitness {
   #isTimed = false
   /** The size of the last chunk of a stream. */
   #chunkBytes = 0
+  /** Whether the stream accepted more after that chunk. */
+  #hasRoom = true
   #closesConnection = false
   #isDelegated = false
   #waitBeganMs: number | undefined
@@ -112,6 +128,10 @@ export class Exchange implements BodySink, CallWitness {
   #stream: ResponseStream | undefined
   #isBodyExpected: boolean
   #wanted: WantedBody | undefined
+  /** The number of `#headers` that precede the handler's. */
+  #commonHeaders = 0
+  /** Output that waits for the list of stored tokens, in order, and the end of that wait. */
+  #held: { readonly steps: (() => void)[]; readonly ended: Promise<void> } | undefined
 
   constructor(services: Services, owner: ExchangeOwner, adapter: ConnectionAdapter) {
     this.services = services
@@ -157,6 +177,12 @@ export class Exchange implements BodySink, CallWitness {
 
   get remoteAddress(): string {
     return this.adapter.socket?.remoteAddress ?? ''
+  }
+
+  authorize(grant: Grant): void {
+    this.grant = grant
+    this.authority = grant.authority
+    this.#commonHeaders = this.#headers.length
   }
 
   /** Called by the router for each shard call. */
@@ -216,6 +242,8 @@ export class Exchange implements BodySink, CallWitness {
   /** Marks a request whose work is done by other exchanges, which have the deadlines and appear in the metrics. */
   delegate(): void {
     this.#isDelegated = true
+    // Each of them checks its own output.
+    this.authority = undefined
     this.mayHaveWritten = true
     this.deadlineMs = Number.POSITIVE_INFINITY
   }
@@ -419,7 +447,7 @@ export class Exchange implements BodySink, CallWitness {
 
   /** Responds with an expected error, such as a missing key. */
   sendError(error: ErrorValue, extensions?: Readonly<Record<string, unknown>>): void {
-    if (this.phase === 'done') return
+    if (this.phase === 'done' || this.#held !== undefined) return
     const status = ERROR_TABLE[error.code].httpStatus
     const debtSeconds =
       error.reason === 'rate-limit' && !LEASE_ROUTE.test(this.route) ? this.grant?.limit?.debtSeconds : undefined
@@ -453,6 +481,11 @@ export class Exchange implements BodySink, CallWitness {
     this.#contentHeaders(contentType, undefined, NOT_STORED)
     // By default, nginx holds a response back until its buffer is full.
     if (isLive) this.#headers.push('X-Accel-Buffering', 'no')
+    if (this.#mustHold) this.#hold(() => this.#openStream())
+    else this.#openStream()
+  }
+
+  #openStream(): void {
     this.#stream = this.adapter.stream(this.#headers, this.services.isDraining())
   }
 
@@ -465,12 +498,24 @@ export class Exchange implements BodySink, CallWitness {
   writeNow(chunk: string | Uint8Array): boolean {
     // Once the stream has ended, the connection may be carrying another response.
     if (this.isAbandoned || this.phase !== 'streaming') throw clientGone()
+    if (!this.#mustHold) return this.#writeChunk(chunk)
+    this.#hold(() => this.#writeChunk(chunk))
+    return false
+  }
+
+  #writeChunk(chunk: string | Uint8Array): boolean {
     this.#chunkBytes = chunk.length
     this.#countSent(chunk.length)
-    return present(this.#stream, 'the stream').write(chunk)
+    this.#hasRoom = present(this.#stream, 'the stream').write(chunk)
+    return this.#hasRoom
   }
 
   async drained(): Promise<void> {
+    if (this.#held !== undefined) {
+      await this.#held.ended
+      if (this.phase !== 'streaming') throw clientGone()
+      if (this.#hasRoom) return
+    }
     const { streamStallMsMax } = this.services.limits
     const stream = present(this.#stream, 'the stream')
     if (!(await this.#owner.unread.drain(stream, this.#chunkBytes, streamStallMsMax))) throw clientGone()
@@ -478,6 +523,10 @@ export class Exchange implements BodySink, CallWitness {
 
   endStream(): void {
     if (this.phase !== 'streaming') return
+    if (this.#held !== undefined) {
+      this.#hold(() => this.endStream())
+      return
+    }
     present(this.#stream, 'the stream').end()
     this.#done(200)
   }
@@ -514,7 +563,38 @@ export class Exchange implements BodySink, CallWitness {
   }
 
   #send(status: number, body: ResponseBody | undefined): void {
+    if (this.phase === 'done' || this.#held !== undefined) return
+    if (this.#mustHold && mayDiscloseData(status)) this.#hold(() => this.#respond(status, body))
+    else this.#respond(status, body)
+  }
+
+  get #mustHold(): boolean {
+    return this.authority !== undefined && (this.#held !== undefined || this.authority.state !== 'valid')
+  }
+
+  /** The decision is always asynchronous, so that a handler never finds the exchange ended between two of its calls. */
+  #hold(step: () => void): void {
+    const authority = present(this.authority, 'the token of held output')
+    this.#held ??= { steps: [], ended: authority.settled(TOKEN_LIST_WAIT_MS).then(() => this.#release(authority)) }
+    this.#held.steps.push(step)
+  }
+
+  #release({ state }: StoredAuthority): void {
+    const { steps } = present(this.#held, 'held output')
+    this.#held = undefined
     if (this.phase === 'done') return
+    if (this.isAbandoned || (state !== 'valid' && this.#stream !== undefined)) this.abandon()
+    else if (state === 'valid') for (const step of steps) step()
+    else {
+      const outcome = this.mayHaveWritten ? 'unknown' : 'none'
+      this.#headers.length = this.#commonHeaders
+      this.#isTagged = false
+      if (state === 'revoked') this.header('WWW-Authenticate', 'Bearer')
+      this.sendError(state === 'revoked' ? tokenRevoked(outcome) : tokenListOutdated({ outcome }))
+    }
+  }
+
+  #respond(status: number, body: ResponseBody | undefined): void {
     const { adapter } = this
     // Without 100 Continue, the client may or may not send its body, so the next request boundary is unknown.
     const bodyIsUncertain = adapter.expectsContinue && this.receivedBytes === 0 && !adapter.isComplete
@@ -550,6 +630,11 @@ export class Exchange implements BodySink, CallWitness {
     if (!this.#isDelegated) this.services.metrics?.observe(this.route, this.method, status, tookMs / 1000)
     this.#cancellation?.abort()
   }
+}
+
+/** A missing key and a failed condition are data too. */
+function mayDiscloseData(status: number): boolean {
+  return status < 500 && status !== 401 && status !== 429
 }
 
 function clientGone(): FlotillaError {

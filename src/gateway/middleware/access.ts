@@ -6,7 +6,9 @@ import { createHash, timingSafeEqual } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
 import { type Key, keyPrefixEnd } from '../../../shard-map/index.ts'
 import type { Clock, KeyRange } from '../../base/index.ts'
+import type { Authority } from '../../router/index.ts'
 import { rejection } from '../failures.ts'
+import type { RevocationsPort } from '../ports/settings-port.ts'
 import { RateLimit, TokenUsage } from './token-usage.ts'
 
 /** Each role includes the preceding ones. */
@@ -38,6 +40,8 @@ export class Grant {
   /** Renewals have a bucket of their own, so that a throttled tenant keeps its leases. */
   readonly renewalLimit: RateLimit | undefined
   readonly completionLimit: RateLimit | undefined
+  /** Set for a stored token, when it is first used. */
+  authority: StoredAuthority | undefined
   #isRevoked = false
   readonly #rank: number
   /** Sorted and disjoint. Undefined if all keys are allowed. */
@@ -57,6 +61,10 @@ export class Grant {
 
   get isScoped(): boolean {
     return this.#ranges !== undefined
+  }
+
+  get isRevoked(): boolean {
+    return this.#isRevoked
   }
 
   revoke(): void {
@@ -99,6 +107,31 @@ export class Grant {
     return this.#ranges.some(
       (range) => start >= range.start && (range.end === undefined || (end !== undefined && end <= range.end)),
     )
+  }
+}
+
+/** A stored token can be revoked elsewhere, so its requests check it again before each effect and each output. */
+export class StoredAuthority implements Authority {
+  readonly #grant: Grant
+  readonly #revocations: RevocationsPort
+
+  constructor(grant: Grant, revocations: RevocationsPort) {
+    this.#grant = grant
+    this.#revocations = revocations
+  }
+
+  get state(): Authority['state'] {
+    if (this.#grant.isRevoked) return 'revoked'
+    return this.#revocations.isBehind ? 'uncertain' : 'valid'
+  }
+
+  get revocation(): number {
+    return this.#revocations.applied
+  }
+
+  /** Resolves once the state is certain, or after `waitMs`. */
+  async settled(waitMs: number): Promise<void> {
+    if (this.state === 'uncertain') await this.#revocations.catchUp(waitMs)
   }
 }
 

@@ -1,19 +1,21 @@
 /** Authenticates a request, checks its role, and audits administrative actions. */
 
+import { FlotillaError, tokenListOutdated } from '../../protocol/index.ts'
 import { rejection } from '../failures.ts'
 import type { Exchange } from '../http/exchange.ts'
+import { TOKEN_LIST_WAIT_MS } from '../limits.ts'
 import type { RouteDefinition } from '../openapi/route-definition.ts'
 import type { GatewayOptions } from '../options.ts'
-import type { ClusterSettings } from '../ports/settings-port.ts'
+import type { ClusterSettings, RevocationsPort } from '../ports/settings-port.ts'
 import type { Services } from '../services.ts'
-import { type AccessToken, type Grant, type Role, storedNameOf, TokenSet } from './access.ts'
+import { type AccessToken, type Grant, type Role, StoredAuthority, storedNameOf, TokenSet } from './access.ts'
 import { rejectCrossSite, rejectRebinding } from './cors.ts'
 import { auditFields, DenialAudit } from './denial-audit.ts'
 import { storedTokensIn, toAccessToken } from './stored-tokens.ts'
 
-const REFRESH_WAIT_MS = 1_000
 /** Requests that wait for the stored tokens are not authenticated yet, so admission control does not bound them. */
 const WAITING_MAX = 256
+const NEVER_BEHIND: RevocationsPort = { applied: 0, isBehind: false, catchUp: async () => {} }
 
 export class Authentication {
   readonly #services: Services
@@ -22,6 +24,7 @@ export class Authentication {
   #stored: readonly AccessToken[] = []
   #isConfirmed = false
   readonly #refresh: NonNullable<GatewayOptions['refreshSettings']>
+  readonly #revocations: RevocationsPort
   #waiting = 0
   #tokens = new TokenSet([])
   readonly #origins: readonly string[]
@@ -30,9 +33,10 @@ export class Authentication {
 
   constructor(
     services: Services,
-    options: Pick<GatewayOptions, 'tokens' | 'cors' | 'allowAnonymous' | 'refreshSettings'>,
+    options: Pick<GatewayOptions, 'tokens' | 'cors' | 'allowAnonymous' | 'refreshSettings' | 'revocations'>,
   ) {
     this.#refresh = options.refreshSettings ?? (async () => true)
+    this.#revocations = options.revocations ?? NEVER_BEHIND
     this.#services = services
     this.setTokens(options.tokens ?? [])
     this.#origins = options.cors?.origins ?? []
@@ -67,7 +71,20 @@ export class Authentication {
     const { authorization } = exchange.requestHeaders
     const grant = this.#tokens.grantOf(authorization)
     const isCertain = grant === undefined ? storedNameOf(authorization) === undefined : this.#isTrusted(grant)
-    return isCertain ? this.#decide(exchange, route, grant) : this.#decideAfterRefresh(exchange, route)
+    return isCertain ? this.#decideWhenCurrent(exchange, route, grant) : this.#decideAfterRefresh(exchange, route)
+  }
+
+  #decideWhenCurrent(exchange: Exchange, route: RouteDefinition, grant: Grant | undefined): boolean | Promise<boolean> {
+    const mayBeRevoked = this.#revocations.isBehind && grant !== undefined && this.#tokens.isStored(grant)
+    return mayBeRevoked ? this.#decideAfterCatchUp(exchange, route, grant) : this.#decide(exchange, route, grant)
+  }
+
+  /** These requests have a token of the list, and most are valid, so `WAITING_MAX` does not apply. */
+  async #decideAfterCatchUp(exchange: Exchange, route: RouteDefinition, grant: Grant): Promise<boolean> {
+    await this.#revocations.catchUp(waitMsOf(exchange))
+    if (hasEnded(exchange)) return false
+    if (this.#revocations.isBehind) throw new FlotillaError(tokenListOutdated())
+    return this.#decide(exchange, route, grant)
   }
 
   #isTrusted(grant: Grant): boolean {
@@ -81,14 +98,12 @@ export class Authentication {
   async #decideAfterRefresh(exchange: Exchange, route: RouteDefinition): Promise<boolean> {
     if (this.#waiting >= WAITING_MAX) throw unconfirmedTokens()
     this.#waiting++
-    // Leave the client time to try another gateway.
-    const isCurrent = await this.#refresh(Math.min(REFRESH_WAIT_MS, exchange.remainingMs / 2))
+    const isCurrent = await this.#refresh(waitMsOf(exchange))
     this.#waiting--
-    if (exchange.isAbandoned) exchange.abandon()
-    if (exchange.phase === 'done') return false
+    if (hasEnded(exchange)) return false
     const grant = this.#tokens.grantOf(exchange.requestHeaders.authorization)
     if (!this.#isConfirmed || (grant === undefined && !isCurrent)) throw unconfirmedTokens()
-    return this.#decide(exchange, route, grant)
+    return await this.#decideWhenCurrent(exchange, route, grant)
   }
 
   #decide(exchange: Exchange, route: RouteDefinition, grant: Grant | undefined): true {
@@ -116,7 +131,9 @@ export class Authentication {
       exchange.header('WWW-Authenticate', 'Bearer')
       throw rejection('UNAUTHENTICATED', 'a valid token is required', 'Send Authorization: Bearer <token>.')
     }
-    exchange.grant = grant
+    if (grant.authority === undefined && this.#tokens.isStored(grant))
+      grant.authority = new StoredAuthority(grant, this.#revocations)
+    exchange.authorize(grant)
     const role = roleFor(route)
     if (!grant.includes(role)) {
       exchange.header('WWW-Authenticate', 'Bearer error="insufficient_scope"')
@@ -137,6 +154,16 @@ export class Authentication {
         data: auditFields(exchange, route, status),
       })
   }
+}
+
+/** Leaves the client time to try another gateway. */
+function waitMsOf(exchange: Exchange): number {
+  return Math.min(TOKEN_LIST_WAIT_MS, exchange.remainingMs / 2)
+}
+
+function hasEnded(exchange: Exchange): boolean {
+  if (exchange.isAbandoned) exchange.abandon()
+  return exchange.phase === 'done'
 }
 
 function unconfirmedTokens(): Error {

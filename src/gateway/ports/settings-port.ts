@@ -32,3 +32,12 @@ export interface SettingsPort {
   /** Redacts secrets. */
   display(name: string, value: unknown): unknown
 }
+
+/** Whether the gateway's stored tokens include every revocation that its process has heard of. */
+export interface RevocationsPort {
+  /** The latest revocation that they include. */
+  readonly applied: number
+  readonly isBehind: boolean
+  /** Resolves once `isBehind` is false, or after `waitMs`. */
+  catchUp(waitMs: number): Promise<void>
+}

@@ -74,3 +74,13 @@ const LEGACY_SUFFIX = '; upgrade this store'
 export function isFromOlderStore({ code, reason, message }: ErrorValue): boolean {
   return code === 'INVALID_ARGUMENT' && (reason === 'upgrade-required' || message.endsWith(LEGACY_SUFFIX))
 }
+
+export function tokenRevoked(outcome: 'none' | 'unknown' = 'none'): ErrorValue {
+  return errorValue('UNAUTHENTICATED', 'the token was revoked', { outcome })
+}
+
+/** The token may be the revoked one. `leader` keeps a router's retry on the store that has rejected it. */
+export function tokenListOutdated(fields: { outcome?: 'none' | 'unknown'; leader?: string } = {}): ErrorValue {
+  const message = 'a token was revoked, and the gateway has not received the new list of tokens yet'
+  return errorValue('NOT_READY', message, { hint: 'Retry, or use another gateway.', ...fields })
+}

@@ -51,6 +51,13 @@ export const PEER_REQUESTS = [
   }),
   /** Pushes the cluster settings. An older version is ignored, but still identifies the placement leader. */
   request('learn-settings', { code: 19, target: 'store', fields: record({ config: clusterConfig }), replies: [DONE] }),
+  /** Returns the store's cached settings. It is sent only to stores whose frames have a watermark, which know it. */
+  request('cached-settings', {
+    code: 47,
+    target: 'store',
+    fields: record({}),
+    replies: [reply('cached-settings', { code: 30, fields: record({ config: clusterConfig }) })],
+  }),
   /** Flushes applied writes, then compacts the log of the group `compact`, if given. */
   request('upkeep', { code: 20, target: 'store', fields: record({ compact: orNull(count) }), replies: [DONE] }),
   /**

@@ -8,7 +8,7 @@
  *
  * - add a kind or a variant, which older stores reject; send it only if all support it or a rejection is harmless;
  * - append fields to an array, which older stores ignore;
- * - add an extension to a read or write, whose tag says whether older stores may ignore it.
+ * - add an extension, whose tag says whether older stores may ignore it.
  *
  * The messages of features are declared here too, and not beside their handlers. A decoder needs the whole table, which
  * would otherwise depend on the features or be filled in at run time.
@@ -53,7 +53,12 @@ const ERROR = reply('error', { code: 3, fields: record({ error: handWritten(erro
 
 type Declared = (typeof REQUESTS)[number]
 
-export type Request = DataRequest | MessageOf<Declared>
+interface OnBehalfOfToken {
+  /** Set for a stored token: the latest revocation in the sender's list. A store that knows a later one rejects it. */
+  revocation?: number | undefined
+}
+
+export type Request = (DataRequest | MessageOf<Declared>) & OnBehalfOfToken
 export type Reply = DataReply | MessageOf<Declared['replies'][number] | typeof ERROR>
 
 export type RequestKind = Request['kind']

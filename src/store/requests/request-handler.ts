@@ -15,6 +15,7 @@ import {
   type Request,
   type RequestOf,
   type ShardRequest,
+  tokenListOutdated,
   type ViewRequest,
 } from '../../protocol/index.ts'
 import { DataStoreError } from '../../storage/index.ts'
@@ -84,6 +85,8 @@ export class RequestHandler implements StoreService {
   handle(call: Call): void {
     const { request } = call
     if (this.#closed) respondWithError(call, draining('none'))
+    else if (this.#store.revocations.supersedes(request.revocation))
+      respondWithError(call, tokenListOutdated({ leader: this.#store.id }))
     else if (request.kind === 'write' || request.kind === 'get' || request.kind === 'scan') this.#data(call, request)
     else present(this.#handlers.get(request.kind), 'the handler of a request')(call, request)
   }
@@ -139,6 +142,7 @@ export class RequestHandler implements StoreService {
         store.settings.acceptPush(config)
         call.respond({ kind: 'done' })
       },
+      'cached-settings': (call) => call.respond({ kind: 'cached-settings', config: store.settings.config }),
       upkeep: (call, { compact }) => this.#runMaintenance(call, compact),
       'store-leaves': (call, request) => store.shutdown.onAnnouncement(call, request),
       'store-room': (call, request) => store.reserve.onPeerState(call, request),

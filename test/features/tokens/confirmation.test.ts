@@ -1,82 +1,16 @@
 /** Stored tokens and other cluster settings on stores that missed a change, in virtual time. */
 
 import assert from 'node:assert/strict'
-import { createHash } from 'node:crypto'
 import { test } from 'node:test'
-import { silentEvents, silentLogger } from '../../../src/base/index.ts'
-import { loadConfig } from '../../../src/config/index.ts'
-import { featureAdmin, startGateway } from '../../../src/features/index.ts'
 import type { JsonValue } from '../../../src/machine/index.ts'
-import { DynamicSettings } from '../../../src/node/dynamic-settings.ts'
-import { followCluster } from '../../../src/node/gateway-settings.ts'
 import { SettingsReader } from '../../../src/node/settings-reader.ts'
-import { createRouter } from '../../../src/router/index.ts'
-import { RouterPort, SettingsCache } from '../../../src/store/index.ts'
+import { Revocations, SettingsCache } from '../../../src/store/index.ts'
 import { systemClock as clock } from '../../../src/system/adapters.ts'
+import type { Transport } from '../../../src/transport/index.ts'
 import { delay, poll } from '../../../tools/dev/cluster/poll.ts'
 import { withVirtualTime } from '../../support/clocks/virtual-time.ts'
-import { TestCluster, WAIT_MS } from '../../support/cluster/test-cluster.ts'
-
-/** A configured token, which has the form of a stored one. */
-const ROOT = 'flotilla.root.secret'
-
-function withCluster(stores: number, use: (cluster: TestCluster) => Promise<void>): Promise<void> {
-  const placement = { schedulers: [], acceptsSetting: () => true }
-  return TestCluster.with({ stores, placement }, async (cluster) => {
-    await cluster.client.put('k', 'v')
-    await cluster.agree(2)
-    await use(cluster)
-  })
-}
-
-function settingsOf(cache: SettingsCache): DynamicSettings {
-  const loaded = loadConfig({ env: {}, flags: {} })
-  assert(loaded.ok)
-  return new DynamicSettings(loaded, cache, silentEvents)
-}
-
-/** Opens the gateway of a store. With its own `cache`, it receives no pushes, like a storeless gateway. */
-async function openGateway(cluster: TestCluster, id: string, cache = cluster.store(id).settings) {
-  const store = cluster.store(id)
-  const { transport, random } = store.options
-  const local = new RouterPort(store)
-  const router = createRouter({
-    addAdmin: featureAdmin,
-    clock,
-    random,
-    transport,
-    local,
-    anyStore: () => id,
-    close: async () => {},
-  })
-  const reader = new SettingsReader(clock, router.admin, cache)
-  reader.keepConfirmed()
-  const gateway = await startGateway({
-    listen: undefined,
-    router,
-    clock,
-    random,
-    storeId: id,
-    version: '0',
-    logger: silentLogger,
-    metrics: { observe: () => {} },
-    readiness: () => ({ ready: true, reasons: [] }),
-    tokens: [{ name: 'root', role: 'admin', prefixes: [], digest: createHash('sha256').update(ROOT).digest() }],
-    refreshSettings: reader.refresh,
-  })
-  followCluster(gateway, settingsOf(cache))
-  const send = (path: string, token: string, init?: RequestInit) =>
-    gateway.fetch(new Request(`http://localhost${path}`, { ...init, headers: { authorization: `Bearer ${token}` } }))
-  const change = async (path: string, init: RequestInit) =>
-    (await (await send(path, ROOT, init)).json()) as { token: string; unreached: string[] }
-  return {
-    create: async (name: string) =>
-      (await change('/admin/tokens', { method: 'POST', body: JSON.stringify({ name, role: 'read' }) })).token,
-    revoke: async (name: string) => (await change(`/admin/tokens/${name}`, { method: 'DELETE' })).unreached,
-    statuses: (...tokens: string[]) =>
-      Promise.all(tokens.map(async (token) => (await send('/kv/k?consistency=stale', token)).status)),
-  }
-}
+import { WAIT_MS } from '../../support/cluster/test-cluster.ts'
+import { openGateway, ROOT, settingsOf, withCluster } from './token-gateway.ts'
 
 test('a revocation names a stopped store, which serves no stored token after a restart without a quorum', () =>
   withCluster(3, async (cluster) => {
@@ -152,7 +86,12 @@ test('callers that arrive during a read of the settings share the next one', () 
   withVirtualTime(1, async () => {
     let reads = 0
     const cache = new SettingsCache()
-    const reader = new SettingsReader(clock, { operate: () => delay(10, { version: ++reads, settings: {} }) }, cache)
+    const revocations = new Revocations(cache, {} as Transport, clock, 'gateway')
+    const reader = new SettingsReader(
+      clock,
+      { operate: () => delay(10, { version: ++reads, settings: {} }) },
+      revocations,
+    )
     const versions = [1, 2, 3].map(async () => (await reader.refresh(1_000)) && cache.config.version)
     assert.deepEqual(await Promise.all(versions), [1, 2, 2])
     await delay(5_000)

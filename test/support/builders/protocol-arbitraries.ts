@@ -398,6 +398,7 @@ export const coldRequest: fc.Arbitrary<Request> = fc.oneof(
   fc.record({ kind: fc.constant('allocate-ids' as const), count: fc.nat(LIMITS.idsPerRequestMax) }),
   fc.record({ kind: fc.constant('operate' as const), request: operate }),
   fc.record({ kind: fc.constant('learn-settings' as const), config }),
+  fc.record({ kind: fc.constant('cached-settings' as const) }),
   fc.record({ kind: fc.constant('store-leaves' as const), store: fc.string(), isBack: fc.boolean() }),
   fc.record({
     kind: fc.constant('store-room' as const),
@@ -579,6 +580,7 @@ export const coldReply: fc.Arbitrary<Reply> = fc.oneof(
   fc.record({ kind: fc.constant('identity' as const), instance: fc.option(life, { nil: undefined }) }),
   fc.record({ kind: fc.constant('error' as const), error: errorOf }),
   fc.record({ kind: fc.constant('done' as const) }),
+  fc.record({ kind: fc.constant('cached-settings' as const), config }),
   fc.record({ kind: fc.constant('locks' as const), locks: fc.array(lock, { maxLength: 3 }) }),
   fc.record({
     kind: fc.constant('decision' as const),

@@ -250,6 +250,7 @@ export class TestCluster {
     transport.start({
       onItems: (from, lane, items, theirs) => store.onItems(from, lane, items, theirs),
       onRequest: (request) => store.onRequest(request),
+      onWatermark: store.revocations.hear,
       onState: () => {},
     })
     const isNew = [...data.groups()].length === 0 && log.groups().size === 0

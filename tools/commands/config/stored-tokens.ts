@@ -100,7 +100,7 @@ async function change(session: Session, request: Parameters<Session['client']['s
   if (unreached.length === 0) return
   const effect =
     token === undefined
-      ? 'A store that is still running may accept the token until it reaches the placement driver or restarts.'
+      ? 'Such a store rejects the token once it reaches any store that has confirmed. Until then, the token can use only the data on its side of the partition.'
       : 'A store accepts the token once it reaches the placement driver.'
   await write(session.context.stderr, `warning: not confirmed by ${printable(unreached.join(', '))}. ${effect}\n`)
 }

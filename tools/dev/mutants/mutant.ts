@@ -70,6 +70,7 @@ export type Area =
   | 'audit'
   | 'collection commands'
   | 'settings'
+  | 'revocations'
   | 'tenants'
 
 /** The tests of a store and of the features that act on its replicas. */
@@ -258,6 +259,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   rebuild: ['test/features/consistency/rebuild.test.ts', 'test/tools/commands/check/check-consistency.core.test.ts'],
   tenants: ['test/store/token-shares.test.ts', 'test/gateway/middleware/tenants.test.ts'],
   settings: ['test/placement/policy/cluster-policy.test.ts', 'test/features/tokens/confirmation.test.ts'],
+  revocations: ['test/features/tokens/revocation.test.ts'],
   audit: ['test/features/audit/table.test.ts', 'test/features/audit/audit-log.test.ts'],
   'collection commands': ['test/tools/commands/collection/collection.core.test.ts'],
   browsers: ['test/gateway/middleware/cors.test.ts'],

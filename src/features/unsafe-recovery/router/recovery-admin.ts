@@ -27,10 +27,10 @@ export function recoveryAdmin({ context, admin, toPlacement }: AdminHooks): Reco
   })
   return {
     inspectLosses: (lost) => recovery.inspect(lost),
-    async recover(request, { timeoutMs = LIMITS.requestTimeoutMsDefault } = {}) {
+    async recover(request, { timeoutMs = LIMITS.requestTimeoutMsDefault, authority } = {}) {
       const { clock, backoffs } = context
       const untilMs = clock.nowMs() + timeoutMs
-      const survey = await recovery.recover(request, timeoutMs)
+      const survey = await recovery.recover(request, timeoutMs, authority)
       if (survey.shards.some(({ state }) => state === 'lost')) return survey
       const members = new Set(survey.shards.flatMap(({ missing }) => missing))
       for (;;) {

@@ -1,7 +1,7 @@
 /** The coordinator of unsafe recovery. The feature's `index.ts` gives the phases and the safety argument. */
 import { PLACEMENT_SHARD, type Shard, type StoreId } from '../../../../shard-map/index.ts'
 import { errorValue, type FencedStore, FlotillaError, type RecoveryStep } from '../../../protocol/index.ts'
-import type { RoutingContext } from '../../../router/index.ts'
+import { type Authority, type RoutingContext, requireAuthority } from '../../../router/index.ts'
 import { bootstrapEmpty, bootstrapPlacement, bootstrapStore } from './bootstrap.ts'
 import { unfreezeShards } from './frozen-shards.ts'
 import { collectInventories, query } from './inventory.ts'
@@ -53,10 +53,12 @@ export class Recovery {
    * Runs until all recoverable shards serve, or until the timeout, after which it must be called again. Rejects if the
    * preconditions are not met.
    */
-  async recover(request: RecoveryRequest, timeoutMs: number): Promise<RecoverySurvey> {
+  async recover(request: RecoveryRequest, timeoutMs: number, authority?: Authority): Promise<RecoverySurvey> {
     const { clock } = this.#context
     const untilMs = clock.nowMs() + timeoutMs
     let survey = await this.inspect(request.lost)
+    // The inventories have brought any revocation that a surviving store knows of.
+    requireAuthority({ authority })
     checkPreconditions(survey, request.lost)
     if (survey.shards.some(({ state }) => state !== 'served')) await this.#fence(survey, request.lost)
     while (clock.nowMs() < untilMs && (await this.#nextPhase(survey, request))) {

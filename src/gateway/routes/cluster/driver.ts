@@ -175,9 +175,9 @@ export async function raiseRevisions(exchange: Exchange): Promise<void> {
     exchange.sendEmpty(204)
     return
   }
-  const { remainingMs: timeoutMs, signal, services } = exchange
+  const { remainingMs: timeoutMs, signal, authority, services } = exchange
   exchange.mayHaveWritten = true
-  await services.router.raiseRevisions(above, { timeoutMs, signal })
+  await services.router.raiseRevisions(above, { timeoutMs, signal, authority })
   exchange.sendEmpty(204)
 }
 

@@ -49,6 +49,7 @@ export async function runOperation(exchange: Exchange, name: OperationName, know
         witness: exchange,
         signal: exchange.interruption,
         tokenName: exchange.grant?.name,
+        authority: exchange.authority,
       })
   exchange.sendJsonText(200, JSON.stringify(result))
 }
@@ -126,8 +127,8 @@ async function wait(
 }
 
 function pollOptions(exchange: Exchange, timeoutMs: number): CallOptions {
-  const { signal, grant, span } = exchange
-  return { timeoutMs, signal, tokenName: grant?.name, trace: span?.context, witness: exchange }
+  const { signal, grant, authority, span } = exchange
+  return { timeoutMs, signal, authority, tokenName: grant?.name, trace: span?.context, witness: exchange }
 }
 
 async function pollForCaller(

@@ -90,6 +90,7 @@ export async function runBatch(exchange: Exchange): Promise<void> {
     atomic: batch.atomic,
     idempotencyKey,
     tokenName: exchange.grant?.name,
+    authority: exchange.authority,
     timeoutMs: exchange.remainingMs,
     trace: exchange.span?.context,
     witness: exchange,

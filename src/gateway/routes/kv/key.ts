@@ -201,6 +201,7 @@ export async function putKey(exchange: Exchange): Promise<void> {
     keepTtl,
     idempotencyKey,
     tokenName: exchange.grant?.name,
+    authority: exchange.authority,
     timeoutMs: exchange.remainingMs,
     trace: exchange.span?.context,
     witness: exchange,
@@ -275,6 +276,7 @@ export async function deleteKey(exchange: Exchange): Promise<void> {
   const { result, served } = await exchange.services.router.delete(key, condition, {
     idempotencyKey,
     tokenName: exchange.grant?.name,
+    authority: exchange.authority,
     timeoutMs: exchange.remainingMs,
     trace: exchange.span?.context,
     witness: exchange,

@@ -80,6 +80,7 @@ async function execute(exchange: Exchange): Promise<void> {
       witness: exchange,
       signal: exchange.interruption,
       tokenName: exchange.grant?.name,
+      authority: exchange.authority,
     },
   )
   exchange.sendJsonText(200, `{"result":${result}}`)

@@ -215,6 +215,7 @@ export async function deleteKeys(exchange: Exchange): Promise<void> {
       exchange.services.router.deleteRange(start, end, {
         ...options,
         tokenName: exchange.grant?.name,
+        authority: exchange.authority,
         from,
         shouldContinue,
         caller,

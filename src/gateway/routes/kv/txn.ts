@@ -89,6 +89,7 @@ export async function runTransaction(exchange: Exchange): Promise<void> {
     idempotencyKey,
     revisions,
     tokenName: exchange.grant?.name,
+    authority: exchange.authority,
     timeoutMs: exchange.remainingMs,
     trace: exchange.span?.context,
     witness: exchange,
