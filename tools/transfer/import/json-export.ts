@@ -5,11 +5,18 @@ import { InvalidLineError, LINE_BYTES_MAX, type Line } from './line-file.ts'
 
 export type Exporter = 'consul' | 'etcd'
 
-/** Returns undefined for newline-delimited JSON. */
+/** The first fields of an object that are scalars or flat objects, up to one that marks a line of NDJSON. */
+const LEADING_FIELDS = /^\s*\{\s*(?:"(?!key"|value")[^"]*"\s*:\s*(?:\{[^{}]*\}|"[^"]*"|[\w.+-]+)\s*(?:,\s*)?)*/
+
+/** Does not depend on the order of fields. Returns undefined for newline-delimited JSON. */
 export function exporterOf(head: Uint8Array, form: TextForm): Exporter | undefined {
   const text = new TextDecoder(form.encoding).decode(head)
   if (/^\s*\[/.test(text)) return 'consul'
-  return /^\s*\{\s*(?:"header"\s*:\s*\{\s*"cluster_id"|"kvs"\s*:\s*\[)/.test(text) ? 'etcd' : undefined
+  const [skipped = ''] = LEADING_FIELDS.exec(text) ?? []
+  const rest = text.slice(skipped.length)
+  // An export without keys has no `kvs`.
+  const isEtcd = /^"kvs"\s*:\s*\[/.test(rest) || (rest.startsWith('}') && skipped.includes('"cluster_id"'))
+  return isEtcd ? 'etcd' : undefined
 }
 
 /** Yields each entry after the first `skipped` as a line. Offsets are approximate. Throws InvalidLineError. */

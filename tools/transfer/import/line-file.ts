@@ -35,8 +35,8 @@ export interface ReadPosition {
   readonly number: number
 }
 
-/** Enough to detect the encoding and the format. */
-const HEAD_BYTES = Math.max(256, TEXT_HEAD_BYTES)
+/** Enough to detect the encoding and the format, also of an export of etcd that is indented and in UTF-16. */
+const HEAD_BYTES = Math.max(1024, TEXT_HEAD_BYTES)
 const NEWLINE = 0x0a
 const BLOCK_BYTES = 64 * 1024
 /** A maximum-size value takes 12 MiB when fully escaped and encoded as UTF-16. */

@@ -327,3 +327,32 @@ test('warns about a line whose value may be base64', async () => {
   assert.match((await flotilla(['import', saved('{"key":"a","value":"ODA="}')])).stderr, /^warning: .*base64/)
   assert.deepEqual(stored(), { a: 'ODA=' })
 })
+
+test('recognises an export of etcd whatever the order of its fields', async () => {
+  const header = { raft_term: 2, revision: 9, member_id: 2 ** 63, cluster_id: 2 ** 63 }
+  const value = 'v'.repeat(200)
+  const kvs = MANY.map((_, i) => ({ value: btoa(value), version: 1, mod_revision: 3, key: btoa(`k${i}`) }))
+  const expected = Object.fromEntries(MANY.map((_, i) => [`k${i}`, value]))
+  const [count, more] = [kvs.length, false]
+  for (const text of [
+    JSON.stringify({ count, header, kvs }),
+    JSON.stringify({ more, count: String(count), kvs, header }),
+    JSON.stringify({ header, count, kvs }, null, 2),
+    Buffer.from(`\ufeff${JSON.stringify({ count, more, header, kvs }, null, 10)}`, 'utf16le'),
+  ])
+    for (const isStreamed of [false, true]) {
+      gateway.records.clear()
+      const ran = await (isStreamed ? flotilla(['import', '-'], { stdin: text }) : flotilla(['import', saved(text)]))
+      assert.deepEqual([ran.stderr, stored()], ['', expected])
+    }
+  const outcome = async (document: object) => {
+    gateway.records.clear()
+    return [(await flotilla(['import', saved(JSON.stringify(document))])).exitCode, stored()]
+  }
+  assert.deepEqual(await outcome({ count: 0, header }), [0, {}])
+  assert.deepEqual(await outcome({ count: count + 1, more: true, header, kvs }), [2, {}])
+  assert.deepEqual(await outcome([{ value: btoa('v'), flags: 0, key: 'consul' }]), [0, { consul: 'v' }])
+  // A line of NDJSON may begin with the same fields.
+  for (const fields of [{ count }, { header: { cluster_id: 1 } }])
+    assert.deepEqual(await outcome({ ...fields, key: 'a', value: 'b' }), [0, { a: 'b' }])
+})
