@@ -37,11 +37,11 @@ test('an aborted scan rejects at its next step in every client, snapshot and tra
   }
 })
 
-test('a write to a gateway with an untrusted certificate has outcome none', async (t) => {
+test('a write to a gateway with an untrusted certificate has outcome none, and its error names tls.ca', async (t) => {
   const h = await startHarness(t, { tls: SERVER })
   for (const options of [{}, { tls: { ca: STRANGER.cert } }]) {
     const client = await connect(`https://127.0.0.1:${h.gateway.port}`, options)
-    await assert.rejects(client.put('k', 'v'), { code: 'UNAVAILABLE', outcome: 'none' })
+    await assert.rejects(client.put('k', 'v'), { code: 'UNAVAILABLE', outcome: 'none', message: /tls\.ca\b/ })
     await client.close()
   }
   assert.deepEqual(h.router.calls, [])

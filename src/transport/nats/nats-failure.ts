@@ -66,7 +66,10 @@ export function certificateRejected(hasCertificate: boolean, reason: string): Tr
 }
 
 function tlsFailed(reason: string): TransportError {
-  return new TransportError('TLS_FAILED', `no encrypted connection to the broker: ${reason}; see transport.tls`)
+  return new TransportError(
+    'TLS_FAILED',
+    `no encrypted connection to the broker: ${reason}; see transport.tls (in a client, tls.ca and the other tls options)`,
+  )
 }
 
 function isTlsError(code: string): boolean {

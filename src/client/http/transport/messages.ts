@@ -2,7 +2,7 @@
 
 import type { CancelSignal } from '../../../base/index.ts'
 import { ATTACHED_HEAD_BYTES, joinChunks } from '../../../protocol/calls/index.ts'
-import type { WireResponse } from './wire.ts'
+import { isUntrusted, type WireResponse } from './wire.ts'
 
 /** A gateway responds at the request's deadline. Waiting this much longer yields its definite outcome. */
 export const GRACE_MS = 1_000
@@ -195,7 +195,10 @@ export class NoResponseError extends Error {
   constructor(code: NoResponseError['code'], outcome: NoResponseError['outcome'], attempts: readonly FailedAttempt[]) {
     const tried = attempts.map(({ endpoint, reason }) => `${endpoint} (${reason})`).join(', ')
     const unsent = `the request ${code === 'TIMEOUT' ? 'timed out' : 'was cancelled'} before it could be sent`
-    super(tried === '' ? unsent : `no response from ${tried}`, { cause: attempts.at(-1)?.cause })
+    const advice = attempts.some(({ reason }) => isUntrusted(reason))
+      ? "; the gateway's certificate is not trusted, so pass its CA's certificate as tls.ca or tls.caFile"
+      : ''
+    super(tried === '' ? unsent : `no response from ${tried}${advice}`, { cause: attempts.at(-1)?.cause })
     this.code = code
     this.outcome = outcome
     this.attempts = attempts

@@ -55,6 +55,11 @@ export function isHandshakeFailure(code: string): boolean {
   return HANDSHAKE_FAILURE.test(code)
 }
 
+/** Whether no trusted certificate authority has signed the server's certificate. */
+export function isUntrusted(code: string): boolean {
+  return /SELF_SIGNED_CERT|^UNABLE_TO_(GET_ISSUER_CERT|VERIFY_LEAF_SIGNATURE)|^CERT_SIGNATURE_FAILURE$/.test(code)
+}
+
 /** Runtimes report an invalid header like a failed connection, and some print its value. */
 export function isSendableToken(token: string): boolean {
   return /^[\t -~\x80-\xff]*$/.test(token.trim())

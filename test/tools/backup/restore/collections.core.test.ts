@@ -210,10 +210,10 @@ test('an import warns about existing collections in a few requests, as far as it
   )
 })
 
-function copyPrices(url: string, changes: string, token?: string) {
+function copyPrices(url: string, changes: string, variables = {}) {
   const [script = ''] = codeBlocks(readFileSync(path.join(ROOT, 'docs/operations/undo.md'), 'utf8'), 'js')
-  const source = script.replace(/'flotilla(\/recipes)?'/g, "'./src$1/index.ts'").replace('http://127.0.0.1:8080', url)
-  const env = { ...process.env, FLOTILLA_TOKEN: token }
+  const source = script.replace(/'flotilla(\/recipes)?'/g, "'./src$1/index.ts'")
+  const env = { ...process.env, FLOTILLA_ENDPOINT: url, ...variables }
   const copying = promisify(execFile)(process.execPath, inlineProgram(source), { cwd: ROOT, env })
   copying.child.stdin?.end(changes)
   return copying
@@ -226,7 +226,7 @@ test("the runbook's script sends FLOTILLA_TOKEN", async (t) => {
   const [before, after] = [{ value: '{"price":1}' }, { value: '{"price":99}' }]
   const headers = { Authorization: 'Bearer undo' }
   assert.ok((await fetch(`${url}/kv/${key}`, { method: 'PUT', headers, body: after.value })).ok)
-  await copyPrices(url, JSON.stringify({ change: 'changed', key, before, after }), 'undo')
+  await copyPrices(url, JSON.stringify({ change: 'changed', key, before, after }), { FLOTILLA_TOKEN: 'undo' })
   assert.equal(await (await fetch(`${url}/kv/${key}`, { headers })).text(), before.value)
 })
 
