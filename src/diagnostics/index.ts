@@ -1,6 +1,6 @@
 /** What a process records and reports about itself: events, metrics, history, slow requests and traces. */
 
-export { Certificates } from './certificates.ts'
+export { Certificates, renewalProblem } from './certificates.ts'
 export { type CreateEventsOptions, createEvents } from './create-events.ts'
 export { EmbeddedCalls } from './embedded-calls.ts'
 export {

@@ -3,8 +3,10 @@
 import { createSecureContext } from 'node:tls'
 import { bytesToLatin1, type EventSink, errorMessage, TOKEN_SETTING_PREFIX, utf8Encode } from '../base/index.ts'
 import { type Config, digestOf, readTextFile } from '../config/index.ts'
+import { renewalProblem } from '../diagnostics/index.ts'
 import type { AccessToken, Gateway, GatewayOptions, GatewayTls } from '../gateway/index.ts'
 import type { Condition } from '../protocol/index.ts'
+import { systemClock } from '../system/index.ts'
 import type { Transport } from '../transport/index.ts'
 import type { DynamicSettings } from './dynamic-settings.ts'
 
@@ -77,6 +79,8 @@ export function reloadGateway(
   }
   try {
     const renewed = loadGatewayTls(changed)
+    const problem = renewed && renewalProblem(gateway.tls, renewed, systemClock.wallMs())
+    if (problem !== undefined) return problem
     if (renewed !== undefined) gateway.setTls(renewed)
   } catch (error) {
     // Keep using the previous certificates.

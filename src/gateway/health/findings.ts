@@ -62,6 +62,10 @@ export const FINDINGS = {
   'machine-failing': ['warning', "The store's log has the cause. Fix the machine, or the commands that it receives."],
   'certificate-expiring': ['warning', 'Replace the certificate, and reload or restart the process.'],
   'certificate-expired': ['critical', 'Replace the certificate, and reload or restart the process.'],
+  'certificate-not-yet-valid': [
+    'critical',
+    "Check the host's clock. If it is right, replace the certificate, and reload or restart the process.",
+  ],
   'tokens-missing': [
     'warning',
     'Give it the same `gateway.tokens`, and reload or restart it. If this is intended, set `gateway.allowAnonymous: true`.',
