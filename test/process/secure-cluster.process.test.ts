@@ -17,13 +17,28 @@ import { findNatsServer, NATS_SERVER_ABSENT } from '../../tools/dev/cluster/nats
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { freePort } from '../../tools/dev/cluster/ports.ts'
 import { STRANGER } from '../support/certificates.ts'
-import { FLOTILLA } from '../support/places.ts'
+import { run } from '../support/cli/run.ts'
+import { codeBlocks } from '../support/markdown.ts'
+import { FLOTILLA, inlineProgram, ROOT } from '../support/places.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 const NATS_SERVER = findNatsServer() ?? ''
 const skip = process.platform === 'linux' ? NATS_SERVER === '' && NATS_SERVER_ABSENT : 'requires Linux'
 const HAS_IPV6 = networkInterfaces().lo?.some(({ address }) => address === '::1')
 const WAIT_MS = 90_000
+const UNITS = ['flotilla-nats.service', 'flotilla.service']
+
+/** Prints each command that changes something. The file UNIT.state holds a unit's state, which is `active` by default. */
+const SYSTEMCTL = `#!/bin/sh
+file="$(dirname "$0")/$2.state"
+state=$(cat "$file" 2>/dev/null || echo active)
+case $1 in
+  is-active) echo "$state"; [ "$state" = active ] || exit 3; exit ;;
+  reset-failed) [ "$state" != failed ] || echo inactive > "$file" ;;
+  reload-or-restart) [ "$state" != failed ] || { echo 'start request repeated too quickly' >&2; exit 1; }; echo active > "$file" ;;
+esac
+echo "$@"
+`
 
 const read = (...parts: string[]): string => readFileSync(path.join(...parts), 'utf8')
 
@@ -46,7 +61,7 @@ function runScript(folder: string, script: string, root: string, systemdPath = p
   }
   for (const name of ['bin', 'etc/systemd/system']) mkdirSync(path.join(root, name), { recursive: true })
   writeFileSync(path.join(root, 'bin/id'), '#!/bin/sh\necho 0\n', { mode: 0o755 })
-  writeFileSync(path.join(root, 'bin/systemctl'), '#!/bin/sh\necho "$@"\n', { mode: 0o755 })
+  writeFileSync(path.join(root, 'bin/systemctl'), SYSTEMCTL, { mode: 0o755 })
   const env = { PATH: [path.join(root, 'bin'), path.dirname(NATS_SERVER), process.env.PATH].join(':') }
   return spawnSync('sh', [path.join(folder, script)], { encoding: 'utf8', env })
 }
@@ -126,6 +141,18 @@ test('a generated cluster serves only verified clients, grows, and renews its ce
     assert.match(get('--token', 'x'.repeat(32)).stderr, /UNAUTHENTICATED/)
   })
 
+  await t.test("the undo runbook's script connects with admin.env", async () => {
+    const [script = ''] = codeBlocks(read(ROOT, 'docs/operations/undo.md'), 'js')
+    const program = inlineProgram(script.replace(/'flotilla(\/recipes)?'/g, "'./src$1/index.ts'"))
+    const [key, before, after] = ['t/acme/orders/id/1', { value: '{"price":1}' }, { value: '{"price":99}' }]
+    await until(['put', key, after.value])
+    const input = JSON.stringify({ change: 'changed', key, before, after })
+    const words = ['-c', '. "$0" && exec "$@"', `${out}/admin.env`, process.execPath, ...program]
+    const { status, stderr } = spawnSync('sh', words, { cwd: ROOT, input, encoding: 'utf8' })
+    assert.equal(status, 0, stderr)
+    assert.equal(admin('get', key).stdout, before.value)
+  })
+
   await t.test('the broker and its routes require a certificate from the CA, and the broker a password', async () => {
     const pass = JSON.parse(read(out, 'cluster.json')).natsPassword
     const login = {
@@ -185,17 +212,21 @@ test('a generated cluster serves only verified clients, grows, and renews its ce
 
   await t.test('renewed certificates are served after a reload, and work beside the old ones', async () => {
     const renewed = path.join(top, 'renewed')
-    flotilla('cluster', 'renew', out, '--out', renewed)
+    flotilla('cluster', 'renew', out, '--out', renewed, '--names', 'lb.example')
+    const reloads = UNITS.map((unit) => `reset-failed ${unit}\nreload-or-restart ${unit}\n`).join('')
     for (const store of ['s1', 's2', 's3']) {
       const { stdout, stderr } = runScript(path.join(renewed, store), 'renew.sh', path.join(top, store))
-      assert.deepEqual([stdout, stderr], ['try-reload-or-restart flotilla-nats.service flotilla.service\n', ''])
+      assert.deepEqual([stdout, stderr], [reloads, ''])
       for (const child of cluster.running.get(store) ?? []) child.signal('SIGHUP')
     }
     const { serialNumber } = new X509Certificate(read(renewed, 's1/tls.crt'))
     const request = 'GET /livez HTTP/1.0\r\n\r\n'
     await poll('the gateway and the route serve the new certificate', WAIT_MS, async () => {
       const route = await served({ host, port: ports.route, ca, ...pairOf(path.join(out, 's4')) })
-      return route === serialNumber && (await served({ host, port: ports.gateway, ca }, request)) === serialNumber
+      return (
+        route === serialNumber &&
+        (await served({ host, port: ports.gateway, ca, servername: 'lb.example' }, request)) === serialNumber
+      )
     })
     await cluster.stop('s1')
     await until(['put', 'greeting', 'again'])
@@ -245,4 +276,30 @@ test('the scripts keep keys private, and refuse the folder of another host or cl
   assert.equal(read(root, 'etc/flotilla/tls.key.old'), read(out, 's1/tls.key'))
   for (const name of ['environment', 'tls.key', 'tls.key.old', 'flotilla.yaml', 'nats.conf'])
     assert.equal(statSync(path.join(root, 'etc/flotilla', name)).mode & 0o777, 0o600, name)
+})
+
+test('the scripts refuse certificates that are not valid now, and a renewal starts a failed service', {
+  skip,
+}, async (t) => {
+  const top = temporaryDirectory(t)
+  const root = path.join(top, 'root')
+  const write = async (name: string, days: number, ...words: string[]) => {
+    const clock = { wallMs: () => Date.now() + days * 86_400_000 }
+    assert.equal((await run(['cluster', ...words, '--out', path.join(top, name), '--days', '30'], clock)).exitCode, 0)
+    return runScript(path.join(top, name, 's1'), words[0] === 'init' ? 'install.sh' : 'renew.sh', root)
+  }
+  const init = ['init', '--hosts', '127.0.0.2,127.0.0.3,127.0.0.4']
+  const renew = ['renew', path.join(top, 'out')]
+  for (const days of [-31, 3]) assert.equal((await write(`init${days}`, days, ...init)).status, 1)
+  assert.equal(existsSync(path.join(root, 'etc/flotilla')), false)
+  assert.equal((await write('out', 0, ...init)).status, 0)
+  for (const days of [-31, 3]) {
+    const { status, stdout } = await write(`renew${days}`, days, ...renew)
+    assert.deepEqual([status, stdout, read(root, 'etc/flotilla/tls.key')], [1, '', read(top, 'out/s1/tls.key')])
+  }
+  const file = path.join(root, 'bin/flotilla.service.state')
+  for (const [before, after] of Object.entries({ failed: 'active', activating: 'active', inactive: 'inactive' })) {
+    writeFileSync(file, before)
+    assert.deepEqual([(await write(before, 0, ...renew)).status, read(file).trim()], [0, after])
+  }
 })

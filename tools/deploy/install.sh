@@ -10,7 +10,9 @@ systemd_path=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin
 [ "$(id -u)" = 0 ] || fail 'this script must run as root'
 [ -x /usr/bin/flotilla ] || fail '/usr/bin/flotilla is missing: npm install --global --prefix /usr ./flotilla-*.tgz'
 (PATH=$systemd_path && command -v nats-server >/dev/null) || fail "nats-server is not in systemd's search path, $systemd_path"
-for file in $settings $units; do [ -f "$file" ] || fail "$PWD/$file is missing"; done
+for file in $settings $units check-certificates.mjs; do [ -f "$file" ] || fail "$PWD/$file is missing"; done
+problem=$(node check-certificates.mjs)
+[ -z "$problem" ] || fail "$problem"
 # An identical file is accepted, so that an interrupted installation can be repeated.
 refuse_other() { [ ! -e "$2/$1" ] || cmp -s "$1" "$2/$1" || fail "$2/$1 already exists"; }
 for file in $settings; do refuse_other "$file" /etc/flotilla; done

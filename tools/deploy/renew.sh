@@ -5,22 +5,10 @@ cd "$(dirname "$0")"
 fail() { echo "error: $1; nothing was installed" >&2; exit 1; }
 
 [ "$(id -u)" = 0 ] || fail 'this script must run as root'
-for file in ca.crt tls.crt tls.key server-name; do [ -f "$file" ] || fail "$PWD/$file is missing"; done
+for file in ca.crt tls.crt tls.key server-name check-certificates.mjs; do [ -f "$file" ] || fail "$PWD/$file is missing"; done
 # Another host's certificate would make this one unreachable.
 grep -qxF "server_name: \"$(cat server-name)\"" /etc/flotilla/nats.conf || fail "this host is not $(cat server-name)"
-# Clusters may share a name, but not the key of their CA.
-problem=$(node -e '
-  const { X509Certificate, createPrivateKey } = require("node:crypto")
-  const read = require("node:fs").readFileSync
-  try {
-    const files = ["/etc/flotilla/ca.crt", "/etc/flotilla/tls.crt", "ca.crt", "tls.crt"]
-    const [installed, previous, ca, own] = files.map((it) => new X509Certificate(read(it)))
-    if (!ca.verify(installed.publicKey) || !own.verify(installed.publicKey)) console.log("this folder is for another cluster")
-    else if (own.subjectAltName !== previous.subjectAltName) console.log("tls.crt is for another host")
-    else if (!own.checkPrivateKey(createPrivateKey(read("tls.key")))) console.log("tls.key does not belong to tls.crt")
-  } catch (error) {
-    console.log(`a certificate or the key is damaged (${error.message})`)
-  }')
+problem=$(node check-certificates.mjs /etc/flotilla)
 [ -z "$problem" ] || fail "$problem"
 
 # The previous files remain, with the suffix .old, also if the script is repeated.
@@ -28,4 +16,14 @@ replace() { cmp -s "$1" "/etc/flotilla/$1" || install -b -S .old -m "$2" -o flot
 replace tls.key 600
 replace tls.crt 644
 replace ca.crt 644
-systemctl try-reload-or-restart flotilla-nats.service flotilla.service
+
+# A service whose certificate has expired may have failed and used up its start limit. One that was stopped stays so.
+for unit in flotilla-nats.service flotilla.service; do
+  case $(systemctl is-active "$unit" || true) in
+    inactive | deactivating) echo "$unit is stopped, and was not started" ;;
+    *)
+      systemctl reset-failed "$unit"
+      systemctl reload-or-restart "$unit"
+      ;;
+  esac
+done

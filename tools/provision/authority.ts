@@ -17,7 +17,8 @@ export interface Validity {
 
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' }
 const DAY_MS = 86_400_000
-const AUTHORITY_DAYS = 3650
+/** Twice the longest lifetime of a certificate, so that the CA also outlasts those that it issues years later. */
+const AUTHORITY_DAYS = 7300
 
 /** Begins a day early, so that a host whose clock is behind accepts the certificate. */
 export function validFor(days: number, nowMs: number): Validity {
@@ -49,10 +50,16 @@ export function expiryOf({ certificate }: KeyPair): Date {
   return new x509.X509Certificate(certificate).notAfter
 }
 
-/** Issues a client certificate. With `host`, it is also that host's server certificate, as a NATS route needs both. */
-export async function issue(authority: KeyPair, name: string, validity: Validity, host?: string): Promise<KeyPair> {
+/** Issues a client certificate. With `hosts`, it is also a server certificate for them, as a NATS route needs both. */
+export async function issue(
+  authority: KeyPair,
+  name: string,
+  validity: Validity,
+  hosts: readonly string[] = [],
+): Promise<KeyPair> {
   const issuer = new x509.X509Certificate(authority.certificate)
   const keys = await generateKeys()
+  const names = hosts.map((value): x509.JsonGeneralName => ({ type: isIP(value) === 0 ? 'dns' : 'ip', value }))
   const { clientAuth, serverAuth } = x509.ExtendedKeyUsage
   const certificate = await x509.X509CertificateGenerator.create({
     ...validity,
@@ -64,12 +71,10 @@ export async function issue(authority: KeyPair, name: string, validity: Validity
     extensions: [
       new x509.BasicConstraintsExtension(false, undefined, true),
       new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
-      new x509.ExtendedKeyUsageExtension(host === undefined ? [clientAuth] : [serverAuth, clientAuth]),
+      new x509.ExtendedKeyUsageExtension(hosts.length === 0 ? [clientAuth] : [serverAuth, clientAuth]),
       await x509.SubjectKeyIdentifierExtension.create(keys.publicKey),
       await x509.AuthorityKeyIdentifierExtension.create(issuer.publicKey),
-      ...(host === undefined
-        ? []
-        : [new x509.SubjectAlternativeNameExtension([{ type: isIP(host) === 0 ? 'dns' : 'ip', value: host }])]),
+      ...(hosts.length === 0 ? [] : [new x509.SubjectAlternativeNameExtension(names)]),
     ],
   })
   return { certificate: `${certificate.toString('pem')}\n`, key: pemOf(keys.privateKey) }

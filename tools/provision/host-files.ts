@@ -13,6 +13,7 @@ import type { Inventory, Member } from './inventory.ts'
 const TEMPLATES = new URL(import.meta.url.endsWith('.ts') ? '../deploy/' : '../../../tools/deploy/', import.meta.url)
 const TLS = { certFile: '/etc/flotilla/tls.crt', keyFile: '/etc/flotilla/tls.key' }
 const CA_FILE = '/etc/flotilla/ca.crt'
+const CHECK = 'check-certificates.mjs'
 const NATS_USER = 'flotilla'
 const UNPRIVILEGED_PORT_MIN = 1024
 
@@ -26,7 +27,11 @@ export function certificateFiles(authority: string, { certificate, key }: KeyPai
 
 /** The script compares `server-name` with the installed `nats.conf`, to refuse the folder of another host. */
 export function renewalScript(cluster: string, store: string): Files {
-  return { 'renew.sh': plain(template('renew.sh')), 'server-name': plain(`${cluster}-${store}\n`) }
+  return { ...script('renew.sh'), 'server-name': plain(`${cluster}-${store}\n`) }
+}
+
+function script(name: string): Files {
+  return { [name]: plain(template(name)), [CHECK]: plain(template(CHECK)) }
 }
 
 /**
@@ -43,7 +48,7 @@ export function hostFiles(inventory: Inventory, member: Member, role: Role): Fil
     'nats.conf': brokerConfiguration(inventory, member),
     'flotilla.service': unit('flotilla.service', [gateway]),
     'flotilla-nats.service': unit('flotilla-nats.service', [nats, route]),
-    'install.sh': plain(template('install.sh')),
+    ...script('install.sh'),
   }
 }
 

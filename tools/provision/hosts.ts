@@ -27,10 +27,10 @@ function canonical(text: string): string | undefined {
   return isName && !NUMERIC_END.test(text) ? text.toLowerCase() : undefined
 }
 
-export function parseHosts(list: string): string[] {
+export function parseHosts(flag: string, list: string): string[] {
   const hosts = list.split(',').map(parseHost)
   const repeated = hosts.find((host, index) => hosts.indexOf(host) !== index)
-  if (repeated !== undefined) throw new UsageError(`--hosts names ${repeated} twice`)
+  if (repeated !== undefined) throw new UsageError(`${flag} names ${repeated} twice`)
   return hosts
 }
 

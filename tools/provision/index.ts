@@ -3,10 +3,14 @@
  *
  * `initCluster` creates a folder with a CA, an inventory and one folder per host. `addHost` and `renewCertificates` read
  * the first two. The CA's key and the admin token never enter a host's folder, and only the inventory is ever replaced.
+ *
+ * A host's gateway and broker share one certificate, which names the host and then the further names of the cluster.
+ * Brokers grant nothing by name, but a broker is recognised by its host. A further name is therefore never a host.
  */
 import { randomBytes } from 'node:crypto'
 import { rmSync } from 'node:fs'
 import path from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 import { CliError, EXIT, shellWord, UsageError } from '../cli/index.ts'
 import { hashOf, newToken } from '../commands/config/token.ts'
 import {
@@ -37,8 +41,16 @@ interface Lifetime {
   readonly nowMs: number
 }
 
+/** Changes to the further names. Each is a list with commas. */
+interface NameFlags {
+  readonly names?: string | undefined
+  readonly removeNames?: string | undefined
+}
+
 export interface Provisioned {
   readonly cluster: string
+  /** The further names in the new certificates. */
+  readonly names: readonly string[]
   readonly hosts: readonly (Member & { readonly folder: string })[]
   /** When the new certificates expire, in ISO 8601. */
   readonly expires: string
@@ -59,16 +71,17 @@ export async function initCluster(
     cluster,
     ports,
     join,
-  }: Pick<Inventory, 'cluster' | 'ports'> & { readonly hosts: string; readonly join: boolean },
+    ...flags
+  }: Pick<Inventory, 'cluster' | 'ports'> & NameFlags & { readonly hosts: string; readonly join: boolean },
   lifetime: Lifetime,
 ): Promise<Provisioned> {
-  const members = parseHosts(hosts).map((host, index) => ({ store: `s${index + 1}`, host }))
+  const members = parseHosts('--hosts', hosts).map((host, index) => ({ store: `s${index + 1}`, host }))
   if (members.length < HOSTS_MIN)
     throw new UsageError(`--hosts must name at least ${HOSTS_MIN} hosts, so that the cluster survives the loss of one`)
   if (new Set(Object.values(ports)).size < Object.keys(ports).length)
     throw new UsageError('--gateway-port, --nats-port and --route-port must differ')
   const token = newToken()
-  const inventory: Inventory = {
+  const inventory = withNames(flags, {
     format: 1,
     cluster,
     ports,
@@ -77,7 +90,7 @@ export async function initCluster(
     adminTokenHash: hashOf(token),
     lastStore: members.length,
     members,
-  }
+  })
   const role = join ? 'growing' : 'initial'
   const configurations = members.map((member) => below(member.store, hostFiles(inventory, member, role)))
   const copy = `Close the store of openStore, and copy its directory to ${members[0]?.host}. There, run:\n  sudo cp -aT DIRECTORY /var/lib/flotilla`
@@ -93,7 +106,7 @@ export async function initCluster(
   ])
   writeFolder(out, {
     ...Object.assign({}, ...configurations),
-    ...(await allCertificates(authority, members, lifetime)),
+    ...(await allCertificates(authority, inventory, lifetime)),
     'ca.crt': plain(authority.certificate),
     'ca.key': secret(authority.key),
     [INVENTORY_FILE]: inventoryFile(inventory),
@@ -106,7 +119,7 @@ export async function initCluster(
 /** `replaced` is the id of a store to drop from the inventory, which frees its host. */
 export async function addHost(
   folder: string,
-  { host, replaced }: { readonly host: string; readonly replaced: string | undefined },
+  { host, replaced, ...flags }: NameFlags & { readonly host: string; readonly replaced: string | undefined },
   lifetime: Lifetime,
 ): Promise<Provisioned> {
   const before = readInventory(folder)
@@ -117,41 +130,44 @@ export async function addHost(
   const holder = kept.find((other) => other.host === member.host)?.store
   if (holder !== undefined)
     throw new UsageError(`${member.host} already has the store ${holder}; if its data is lost, add --replace ${holder}`)
-  const inventory = { ...before, lastStore: before.lastStore + 1, members: [...kept, member] }
+  const inventory = withNames(flags, { ...before, lastStore: before.lastStore + 1, members: [...kept, member] })
   const authority = await readAuthority(folder)
   if (expiryOf(authority).getTime() <= lifetime.nowMs)
     throw new CliError(EXIT.failed, 'INVALID_ARGUMENT', `${path.join(folder, 'ca.crt')} has expired`, [
       `flotilla cluster renew ${shellWord(folder)} --out NEW_FOLDER`,
     ])
-  const pair = await issue(authority, member.store, validFor(lifetime.days, lifetime.nowMs), member.host)
+  const pair = await issue(authority, member.store, validFor(lifetime.days, lifetime.nowMs), namesOf(inventory, member))
   const target = path.join(folder, member.store)
   writeFolder(
     target,
     { ...hostFiles(inventory, member, 'joining'), ...certificateFiles(authority.certificate, pair) },
     `if ${INVENTORY_FILE} does not list ${member.store}, an add-host was interrupted: delete the folder. Then repeat the command`,
   )
-  try {
-    replaceInventory(folder, inventory)
-  } catch (error) {
-    rmSync(target, { recursive: true, force: true })
-    throw error
-  }
+  record(folder, inventory, target)
   const retire = `Retire the old store:\n  flotilla store decommission ${replaced} --wait -y\n  flotilla store forget ${replaced}`
   const isReused = before.members.some((other) => other.host === member.host)
   const clear = `On ${member.host}, stop the old services and move their files aside:\n  sudo systemctl stop flotilla flotilla-nats\n  sudo mv -T /etc/flotilla /etc/flotilla.${replaced}\n  sudo mv -T /var/lib/flotilla /var/lib/flotilla.${replaced}`
   const update = `Replace the first line of ${path.join(folder, 'admin.env')} with:\n  export FLOTILLA_ENDPOINT=${shellWord(endpointsOf(inventory))}`
+  const spread = `Put the new names in the certificates of the other hosts:\n  flotilla cluster renew ${shellWord(folder)} --out NEW_FOLDER`
   const result = resultOf(folder, inventory, authority, lifetime, [
     ...(isReused ? [clear] : []),
     ...installationSteps(inventory),
     ...(isReused ? [] : [update]),
     `Check that ${member.store} has joined:\n  flotilla store ls`,
     ...(replaced === undefined ? [] : [retire]),
+    ...(isDeepStrictEqual(inventory.names, before.names) ? [] : [spread]),
   ])
   return { ...result, hosts: result.hosts.slice(-1) }
 }
 
-export async function renewCertificates(folder: string, out: string, lifetime: Lifetime): Promise<Provisioned> {
-  const inventory = readInventory(folder)
+export async function renewCertificates(
+  folder: string,
+  out: string,
+  flags: NameFlags,
+  lifetime: Lifetime,
+): Promise<Provisioned> {
+  const before = readInventory(folder)
+  const inventory = withNames(flags, before)
   const authority = await readAuthority(folder)
   const extended = { ...authority, certificate: await extendAuthority(authority, lifetime.nowMs) }
   const result = resultOf(out, inventory, authority, lifetime, [
@@ -163,17 +179,49 @@ export async function renewCertificates(folder: string, out: string, lifetime: L
       {},
       ...inventory.members.map(({ store }) => below(store, renewalScript(inventory.cluster, store))),
     ),
-    ...(await allCertificates(extended, inventory.members, lifetime)),
+    ...(await allCertificates(extended, inventory, lifetime)),
     'ca.crt': plain(extended.certificate),
     'README.txt': plain(`${report(result)}\n`),
   })
+  if (!isDeepStrictEqual(inventory, before)) record(folder, inventory, out)
   return result
 }
 
-export function report({ cluster, hosts, expires, steps }: Provisioned): string {
+/** Applies the flags to the further names. Throws UsageError if one of the result is a member's host. */
+function withNames(flags: NameFlags, { names: before = [], ...inventory }: Inventory): Inventory {
+  const added = flags.names === undefined ? [] : parseHosts('--names', flags.names)
+  const removed = flags.removeNames === undefined ? [] : parseHosts('--remove-names', flags.removeNames)
+  const unknown = removed.find((name) => !before.includes(name))
+  if (unknown !== undefined)
+    throw new UsageError(`${unknown} is not among the further names (${before.join(', ') || 'none'})`)
+  const names = [...new Set([...before.filter((name) => !removed.includes(name)), ...added])]
+  const member = inventory.members.find(({ host }) => names.includes(host))
+  if (member !== undefined)
+    throw new UsageError(
+      `${member.host} cannot be both the host of ${member.store} and a further name, because every host could then pose as its broker; use another name for one of them`,
+    )
+  return names.length === 0 ? inventory : { ...inventory, names }
+}
+
+function namesOf({ names = [] }: Inventory, { host }: Member): string[] {
+  return [host, ...names]
+}
+
+/** Replaces the inventory. If that fails, deletes the folder `written`, which depends on the new one. */
+function record(folder: string, inventory: Inventory, written: string): void {
+  try {
+    replaceInventory(folder, inventory)
+  } catch (error) {
+    rmSync(written, { recursive: true, force: true })
+    throw error
+  }
+}
+
+export function report({ cluster, names, hosts, expires, steps }: Provisioned): string {
   return [
     `Files for cluster ${cluster}, with certificates that expire on ${expires.slice(0, 10)}:`,
     ...hosts.map(({ folder, host }) => `  ${folder}  for ${host}`),
+    ...(names.length === 0 ? [] : [`Each certificate also names ${names.join(', ')}.`]),
     '',
     ...steps.map((step, index) => `${index + 1}. ${step.replaceAll('\n', '\n   ')}`),
   ].join('\n')
@@ -187,11 +235,14 @@ async function readAuthority(folder: string): Promise<KeyPair> {
   return authority
 }
 
-async function allCertificates(authority: KeyPair, members: readonly Member[], lifetime: Lifetime): Promise<Files> {
+async function allCertificates(authority: KeyPair, inventory: Inventory, lifetime: Lifetime): Promise<Files> {
   const validity = validFor(lifetime.days, lifetime.nowMs)
-  const filesOf = async (name: string, host?: string): Promise<Files> =>
-    below(name, certificateFiles(authority.certificate, await issue(authority, name, validity, host)))
-  const folders = await Promise.all([filesOf(CLIENT_FOLDER), ...members.map(({ store, host }) => filesOf(store, host))])
+  const filesOf = async (name: string, hosts?: readonly string[]): Promise<Files> =>
+    below(name, certificateFiles(authority.certificate, await issue(authority, name, validity, hosts)))
+  const folders = await Promise.all([
+    filesOf(CLIENT_FOLDER),
+    ...inventory.members.map((member) => filesOf(member.store, namesOf(inventory, member))),
+  ])
   return Object.assign({}, ...folders)
 }
 
@@ -219,7 +270,7 @@ function installationSteps({ ports }: Inventory): string[] {
 
 function resultOf(
   out: string,
-  { cluster, members }: Inventory,
+  { cluster, members, names = [] }: Inventory,
   authority: KeyPair,
   { days, nowMs }: Lifetime,
   steps: readonly string[],
@@ -236,6 +287,7 @@ function resultOf(
     warnings.push(`${local[0]?.host} is a loopback address, which other machines cannot reach`)
   return {
     cluster,
+    names,
     hosts: members.map((member) => ({ ...member, folder: path.join(out, member.store) })),
     expires: notAfter.toISOString(),
     steps,

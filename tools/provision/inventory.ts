@@ -10,6 +10,7 @@
  * | `adminTokenHash` | As in `gateway.tokens` |
  * | `lastStore` | The number in the last store id. Ids are never reused |
  * | `members` | A list of `store` and `host` |
+ * | `names` | Optional. The further names in every host's certificate. Release 0.7.0 preserves but ignores them |
  */
 import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
@@ -33,6 +34,7 @@ export interface Inventory {
   readonly adminTokenHash: string
   readonly lastStore: number
   readonly members: readonly Member[]
+  readonly names?: readonly string[]
 }
 
 export function inventoryFile(inventory: Inventory): File {
@@ -69,6 +71,7 @@ function isValid(inventory: Inventory): boolean {
     [cluster, natsPassword, routePassword].every((word) => word.match(/^[\w-]+$/)) &&
     typeof adminTokenHash === 'string' &&
     [ports.gateway, ports.nats, ports.route, lastStore].every((number) => Number.isInteger(number) && number > 0) &&
+    (inventory.names ?? []).every((name) => parseHost(name) === name) &&
     members.length > 0 &&
     members.every(({ store, host }) => Number(/^s(\d+)$/.exec(store)?.[1]) <= lastStore && parseHost(host) === host)
   )

@@ -165,13 +165,13 @@ test('an added host joins under a new id, and takes a used address only as a rep
 test('a renewal extends the CA, even an expired one, and old and new certificates verify each other', async (t) => {
   const out = await initialized(t)
   const inDays = (days: number) => ({ wallMs: () => Date.now() + days * DAY_MS })
-  assert.match((await run(['cluster', 'add-host', out, 'd'], inDays(3000))).stderr, /^warning: /)
-  assert.equal((await run(['cluster', 'add-host', out, 'e'], inDays(4000))).exitCode, 1)
+  assert.match((await run(['cluster', 'add-host', out, 'd'], inDays(7000))).stderr, /^warning: /)
+  assert.equal((await run(['cluster', 'add-host', out, 'e'], inDays(8000))).exitCode, 1)
   const renewed = `${out}-renewed`
-  assert.equal((await run(['cluster', 'renew', out, '--out', renewed, '--days', '30'], inDays(4000))).exitCode, 0)
+  assert.equal((await run(['cluster', 'renew', out, '--out', renewed, '--days', '30'], inDays(8000))).exitCode, 0)
   const daysLeft = (name: string) =>
     Math.round((Date.parse(certificateOf(renewed, name).validTo) - Date.now()) / DAY_MS)
-  assert.deepEqual([daysLeft('s1/tls.crt'), daysLeft('ca.crt')], [4030, 7650])
+  assert.deepEqual([daysLeft('s1/tls.crt'), daysLeft('ca.crt')], [8030, 15_300])
   for (const [issued, trusted] of [
     [out, renewed],
     [renewed, out],
@@ -196,4 +196,86 @@ test('a damaged inventory or a foreign key is refused', async (t) => {
     writeFileSync(file, damaged)
     await refuses(out)
   }
+})
+
+test('certificates of the longest lifetime cause no warning about the CA, also years later', async (t) => {
+  const out = path.join(temporaryDirectory(t), 'out')
+  const later = { wallMs: () => Date.now() + 3000 * DAY_MS }
+  for (const [words, options] of [
+    [['init', '--hosts', HOSTS, '--out', out], {}],
+    [['add-host', out, 'd'], later],
+    [['renew', out, '--out', `${out}-renewed`], later],
+  ] as const) {
+    const { exitCode, stderr } = await run(['cluster', ...words, '--days', '3650'], options)
+    assert.deepEqual([exitCode, stderr], [0, ''])
+  }
+})
+
+const namesIn = (...folder: string[]) =>
+  certificateOf(...folder, 'tls.crt').subjectAltName?.replace(/[A-Z][\w ]+:/g, '')
+
+test('further names follow the host in each certificate, and later commands remember them', async (t) => {
+  const out = path.join(temporaryDirectory(t), 'out')
+  await run(['cluster', 'init', '--hosts', HOSTS, '--out', out, '--names', 'LB.example, 10.0.0.100'])
+  assert.equal(
+    certificateOf(out, 's2/tls.crt').subjectAltName,
+    'DNS:db-2.example, DNS:lb.example, IP Address:10.0.0.100',
+  )
+  assert.equal(namesIn(out, 'nats-client'), undefined)
+  assert.doesNotMatch((await run(['cluster', 'add-host', out, 'd'])).stdout, /cluster renew/)
+  assert.equal(namesIn(out, 's4'), 'd, lb.example, 10.0.0.100')
+  assert.match((await run(['cluster', 'add-host', out, 'e', '--names', 'x,lb.example'])).stdout, /cluster renew/)
+  assert.equal(namesIn(out, 's5'), 'e, lb.example, 10.0.0.100, x')
+  await run(['cluster', 'renew', out, '--out', `${out}-1`, '--names', 'y', '--remove-names', '10.0.0.100'])
+  await run(['cluster', 'renew', out, '--out', `${out}-2`])
+  for (const renewed of [`${out}-1`, `${out}-2`]) assert.equal(namesIn(renewed, 's1'), '10.0.0.1, lb.example, x, y')
+})
+
+test("a further name is never a host, so that no certificate is valid for another host's broker", async (t) => {
+  const parent = temporaryDirectory(t)
+  const out = path.join(parent, 'out')
+  await run(['cluster', 'init', '--hosts', HOSTS, '--out', out, '--names', 'lb.example'])
+  const before = contentsOf(parent)
+  const renew = ['renew', out, '--out', `${out}-renewed`]
+  for (const words of [
+    ['init', '--hosts', HOSTS, '--out', `${out}-other`, '--names', 'fd00:0:0::3'],
+    ['add-host', out, 'LB.example'],
+    ['add-host', out, 'd', '--names', '10.0.0.1'],
+    ...['db-2.example', '*.example', '', 'a:443'].map((name) => [...renew, '--names', name]),
+    [...renew, '--remove-names', 'unknown'],
+  ])
+    assert.deepEqual([(await run(['cluster', ...words])).exitCode, contentsOf(parent)], [2, before], words.join(' '))
+})
+
+test('the inventory of release 0.7.0 opens, and keeps its format when it receives names', async (t) => {
+  const out = await initialized(t)
+  const [file, fixture] = [path.join(out, 'cluster.json'), new URL('fixtures/cluster-0.7.0.json', import.meta.url)]
+  cpSync(fixture, file)
+  assert.equal((await run(['cluster', 'renew', out, '--out', `${out}-1`])).exitCode, 0)
+  assert.deepEqual([namesIn(`${out}-1`, 's2'), readFileSync(file)], ['db-2.example', readFileSync(fixture)])
+  await run(['cluster', 'renew', out, '--out', `${out}-2`, '--names', 'lb'])
+  const parse = (name: string | URL) => JSON.parse(readFileSync(name, 'utf8'))
+  assert.deepEqual(parse(file), { ...parse(fixture), names: ['lb'] })
+})
+
+test('the scripts accept certificates only while they are valid, and tolerate a skew of hours', async (t) => {
+  const out = await initialized(t)
+  const problemOf = async (name: string, days: number, replaced?: string) => {
+    const renewed = path.join(out, name)
+    const clock = { wallMs: () => Date.now() + days * DAY_MS }
+    await run(['cluster', 'renew', out, '--out', renewed, '--days', '30', '--names', name], clock)
+    const cwd = path.join(renewed, 's1')
+    if (replaced !== undefined) cpSync(path.join(out, 's1', replaced), path.join(cwd, replaced))
+    const check = spawnSync(process.execPath, ['check-certificates.mjs', path.join(out, 's1')], {
+      cwd,
+      encoding: 'utf8',
+    })
+    assert.equal(check.status, 0)
+    return check.stdout
+  }
+  assert.equal(await problemOf('ahead', 0.9), '\n')
+  assert.match(await problemOf('future', 3, 'ca.crt'), /^tls\.crt is not valid before/)
+  assert.match(await problemOf('past', -31), /^tls\.crt expired/)
+  cpSync(path.join(out, 'future/ca.crt'), path.join(out, 's1/ca.crt'))
+  assert.match(await problemOf('authority', 0, 'ca.crt'), /^ca\.crt is not valid before/)
 })

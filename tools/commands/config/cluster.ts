@@ -9,9 +9,15 @@ import { examples, type Registry } from '../registry.ts'
 
 type InitFlags = Readonly<Record<'hosts' | 'out' | 'cluster' | 'gatewayPort' | 'natsPort' | 'routePort', string>> & {
   readonly join?: true
+  readonly names?: string
 }
+type RenewFlags = { readonly out: string; readonly names?: string; readonly removeNames?: string }
 
 const DAYS = ['--days <n>', 'lifetime of the certificates, in days', '730'] as const
+const NAMES = [
+  '--names <names>',
+  "add DNS names or IP addresses, such as a load balancer's, to the gateways' certificates; separated by commas, and remembered",
+] as const
 const DAYS_MAX = 3650
 const PORT_MAX = 65_535
 const FOLDER = ['<folder>', 'the folder that flotilla cluster init wrote'] as const
@@ -28,6 +34,7 @@ export function addCluster(parent: Command, registry: Registry): void {
     .option('--gateway-port <port>', 'port of the HTTPS gateways', '8080')
     .option('--nats-port <port>', 'client port of the NATS servers', '4222')
     .option('--route-port <port>', 'port of the routes between the NATS servers', '6222')
+    .option(...NAMES)
     .option(...DAYS)
     .addHelpText('after', examples('flotilla cluster init --hosts 10.0.0.1,10.0.0.2,10.0.0.3 --out production'))
     .action((flags: InitFlags, command: Command) => {
@@ -40,7 +47,7 @@ export function addCluster(parent: Command, registry: Registry): void {
         const { initCluster } = await import('../../provision/index.ts')
         return await initCluster(
           folderOf('--out', flags.out),
-          { hosts: flags.hosts, cluster: flags.cluster, ports, join: flags.join === true },
+          { hosts: flags.hosts, cluster: flags.cluster, ports, join: flags.join === true, names: flags.names },
           lifetime,
         )
       })
@@ -51,6 +58,7 @@ export function addCluster(parent: Command, registry: Registry): void {
     .argument(...FOLDER)
     .argument('<host>', 'DNS name or IP address')
     .option('--replace <store>', 'the store that the new one replaces; its host may be used again')
+    .option(...NAMES)
     .option(...DAYS)
     .addHelpText(
       'after',
@@ -59,23 +67,36 @@ export function addCluster(parent: Command, registry: Registry): void {
         'flotilla cluster add-host production 10.0.0.2 --replace s2',
       ),
     )
-    .action((folder: string, host: string, flags: { readonly replace?: string }, command: Command) =>
-      provide(registry, command, async (lifetime) => {
-        const { addHost } = await import('../../provision/index.ts')
-        return await addHost(folderOf('folder', folder), { host, replaced: flags.replace }, lifetime)
-      }),
+    .action(
+      (folder: string, host: string, flags: { readonly replace?: string; readonly names?: string }, command: Command) =>
+        provide(registry, command, async (lifetime) => {
+          const { addHost } = await import('../../provision/index.ts')
+          return await addHost(
+            folderOf('folder', folder),
+            { host, replaced: flags.replace, names: flags.names },
+            lifetime,
+          )
+        }),
     )
   cluster
     .command('renew')
     .description('write new keys and certificates for all hosts, from the same CA')
     .argument(...FOLDER)
     .requiredOption('--out <path>', 'the folder to create')
+    .option(...NAMES)
+    .option('--remove-names <names>', 'remove names that --names has added')
     .option(...DAYS)
-    .addHelpText('after', examples('flotilla cluster renew production --out renewed'))
-    .action((folder: string, flags: { readonly out: string }, command: Command) =>
+    .addHelpText(
+      'after',
+      examples(
+        'flotilla cluster renew production --out renewed',
+        'flotilla cluster renew production --out renewed --names db.example.com,10.0.0.100',
+      ),
+    )
+    .action((folder: string, flags: RenewFlags, command: Command) =>
       provide(registry, command, async (lifetime) => {
         const { renewCertificates } = await import('../../provision/index.ts')
-        return await renewCertificates(folderOf('folder', folder), folderOf('--out', flags.out), lifetime)
+        return await renewCertificates(folderOf('folder', folder), folderOf('--out', flags.out), flags, lifetime)
       }),
     )
 }
