@@ -16,9 +16,13 @@ export interface Base {
 /** The base is corrupt or cannot be linked, so a full backup is required. */
 export class UnusableBase extends Error {}
 
-/** Returns undefined if the next backup should be a full backup. */
-export async function chooseBase(folder: Storage, format: FileFormat): Promise<Base | undefined> {
-  const newest = await newestBackup(folder)
+/** Returns undefined if the next backup of the cluster with these ids should be a full backup. */
+export async function chooseBase(
+  folder: Storage,
+  format: FileFormat,
+  ids: readonly string[],
+): Promise<Base | undefined> {
+  const newest = await newestBackup(folder, ids)
   if (newest === undefined) return undefined
   const { files, changes = [] } = newest.manifest
   if (files.some((file) => formatOfFile(file) !== format)) return undefined

@@ -1,6 +1,6 @@
 /** A folder of backups: one subfolder per backup, named after its time and ordered by its sequence number. */
 import { CliError } from '../cli/index.ts'
-import { sharesId } from '../transfer/identity.ts'
+import { isReplaced, sharesId } from '../transfer/identity.ts'
 import { MANIFEST, type Manifest, readManifest } from './manifest.ts'
 import { requestAll } from './storage/read-ahead.ts'
 import { ignoreFull, type Storage, StorageError } from './storage/storage.ts'
@@ -70,8 +70,11 @@ export function compareRevisions(one: ClusterState, other: ClusterState): number
   return sharesId(one.cluster ?? [], other.cluster ?? []) ? one.revision - other.revision : 0
 }
 
-export async function newestBackup(folder: Storage): Promise<Complete | undefined> {
-  return (await backupsIn(folder)).finished.at(-1)
+/** Skips the backups that are evidently not of the cluster with these ids. */
+export async function newestBackup(folder: Storage, ids: readonly string[] = []): Promise<Complete | undefined> {
+  return (await backupsIn(folder)).finished.findLast(
+    ({ manifest }) => !isReplaced({ ids: manifest.cluster ?? [] }, { ids }),
+  )
 }
 
 /** Returns the complete backups of the cluster with these ids, oldest first. */

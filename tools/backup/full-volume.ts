@@ -72,7 +72,7 @@ async function mostToKeep(
   if (newest === undefined) return 0
   const space = await volume?.measure(location)
   if (space === undefined) return own.length - 1
-  const hasBase = isIncremental && (await chooseBase(folder, format)) !== undefined
+  const hasBase = isIncremental && (await chooseBase(folder, format, newest.manifest.cluster ?? [])) !== undefined
   const expectedBytes = hasBase
     ? INCREMENTAL_ROOM_FACTOR * Math.max(0, space.roomBytes)
     : await estimateBackup(session, newest.manifest)

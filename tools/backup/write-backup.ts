@@ -102,7 +102,7 @@ export async function writeBackup(session: Session, options: BackupOptions, scop
   let resumed = await takeOver(session, options, scope)
   const restarts = new Restarts(session.context.clock, () => estimateBytes(session))
   for (; ; resumed = undefined) {
-    const base = resumed === undefined && isIncremental ? await chooseBase(options.folder, options.format) : undefined
+    const base = resumed === undefined && isIncremental ? await ownBase(session, options) : undefined
     const place = resumed ?? (await begin(session, options, scope, base))
     try {
       return await complete(session, base === undefined ? place : await withBase(place, base, options.folder), options)
@@ -125,6 +125,10 @@ export async function writeBackup(session: Session, options: BackupOptions, scop
       await place.lease.vacate()
     }
   }
+}
+
+async function ownBase(session: Session, { folder, format }: BackupOptions): Promise<Base | undefined> {
+  return await chooseBase(folder, format, await withRetries(session, (untilMs) => clusterIds(session, untilMs)))
 }
 
 /** Deletes the failed backup unless it is worth resuming, and returns the error to report. */
@@ -265,7 +269,7 @@ async function begin(
 async function withBase(place: BackupInProgress, base: Base, folder: Storage): Promise<BackupInProgress> {
   const { backup, lease, state } = place
   // A writer that completed its backup before this checkpoint existed may be about to prune the base.
-  if ((await newestBackup(folder))?.backup.name !== base.backup.name)
+  if ((await newestBackup(folder, state.cluster))?.backup.name !== base.backup.name)
     throw new UnusableBase(`${base.backup.location} is no longer the newest backup`)
   const shared = { ...state, incremental: { base: await shareBase(base, backup), keys: 0, last: undefined } }
   await writeCheckpoint(lease, shared)

@@ -1,7 +1,7 @@
 /** `flotilla backup-diff DIR`: streams the keys that were added, changed or deleted since a backup or restore point. */
 import type { Command } from 'commander'
 import { latin1ToBytes, utf8Decode } from '../../../src/base/index.ts'
-import { chooseSource, readCatalog, type Source } from '../../backup/catalog.ts'
+import { readCatalog, type Source } from '../../backup/catalog.ts'
 import { readIntactFile } from '../../backup/record-file.ts'
 import { type ChangeKind, changeOf, type Pair, pairsOf } from '../../backup/restore/compare.ts'
 import { selectedPartitions } from '../../backup/restore/contents.ts'
@@ -26,7 +26,7 @@ import { isUserKey } from '../../transfer/keys.ts'
 import { scanPages } from '../../transfer/scan.ts'
 import { snapshotPages } from '../../transfer/snapshot.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
-import { AT_HELP, type SourceFlags, selectionOf, warnAboutName, warnAboutUnreadable } from './backup-source.ts'
+import { AT_HELP, chooseFor, FROM_CLUSTER_HELP, type SourceFlags, selectionOf } from './backup-source.ts'
 
 /** Output is written, and progress shown, after this many keys or characters. */
 const BUFFERED_KEYS_MAX = 1_000
@@ -41,8 +41,9 @@ export function addBackupDiff(parent: Command, registry: Registry): void {
   parent
     .command('backup-diff')
     .description('list the keys that changed since a backup or restore point')
-    .argument('<dir>', 'a backup, or a directory or s3:// URL with backups (uses the newest)')
+    .argument('<dir>', 'a backup, or a directory or s3:// URL with backups (uses the newest of this cluster)')
     .option('--at <time>', AT_HELP)
+    .option('--from-cluster <name>', FROM_CLUSTER_HELP)
     .option('--prefix <prefix>', 'compare only the keys with this prefix')
     .option('--into <prefix>', 'with --prefix: compare them with the keys under this prefix of the cluster')
     .option('--key-base64', 'decode the prefixes from base64')
@@ -64,11 +65,9 @@ async function diff(session: Session, location: string, flags: DiffFlags): Promi
   const selection = selectionOf(flags, flags.keyBase64)
   const atMs = flags.at === undefined ? undefined : restoreTimeOf(flags.at, context.clock.wallMs())
   const catalog = await readCatalog(await openStorage(location, context))
-  const source = await chooseSource(catalog, atMs)
-  await warnAboutUnreadable(session, catalog)
+  const { source } = await chooseFor(session, catalog, flags, atMs)
   // Reject a token that does not cover the range before a long log is read.
   await scanPages(session, { span: selection.target, keysOnly: true, limit: 1 }).next()
-  await warnAboutName(session, source)
   const warn = (text: string) => write(context.stderr, `warning: ${text}\n`)
   const sorted = new SortedChanges()
   try {

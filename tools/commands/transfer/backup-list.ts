@@ -4,6 +4,7 @@ import { readCatalog } from '../../backup/catalog.ts'
 import { backupsIn, type Complete } from '../../backup/folders.ts'
 import { gapsOf, type PointName, timeOf } from '../../backup/log/log.ts'
 import { bytesOf } from '../../backup/manifest.ts'
+import { idOf, type Provenance, provenanceOfLog } from '../../backup/origins.ts'
 import { openStorage } from '../../backup/storage/open-storage.ts'
 import { type Column, formatTable, type Session, shortBytes, write } from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
@@ -16,6 +17,8 @@ interface Row {
   readonly keys?: number
   readonly bytes?: number
   readonly backup?: string
+  readonly cluster?: string | undefined
+  readonly clusterId?: string | undefined
 }
 
 const COLUMNS: readonly Column<Row>[] = [
@@ -31,6 +34,8 @@ const COLUMNS: readonly Column<Row>[] = [
     show: ({ bytes }) => (bytes === undefined ? '-' : shortBytes(bytes)),
   },
   { name: 'backup', value: (row) => row.backup },
+  { name: 'cluster', value: (row) => row.cluster },
+  { name: 'clusterId', value: (row) => row.clusterId },
 ]
 
 export function addBackupList(parent: Command, registry: Registry): void {
@@ -48,7 +53,8 @@ export function addBackupList(parent: Command, registry: Registry): void {
 }
 
 async function list(session: Session, location: string): Promise<void> {
-  const { finished, unreadable, points, log } = await readCatalog(await openStorage(location, session.context))
+  const catalog = await readCatalog(await openStorage(location, session.context))
+  const { finished, unreadable, points, log } = catalog
   const bases = await backupsIn(log.bases)
   for (const { error } of [...unreadable, ...bases.unreadable])
     await write(session.context.stderr, `warning: ${error.message}\n`)
@@ -58,14 +64,27 @@ async function list(session: Session, location: string): Promise<void> {
     points: points.map((point) => ({ time: timeOf(point), sequence: point.sequence })),
     gaps: gapsOf(points).map(({ from, to }) => ({ from: timeOf(from), to: timeOf(to) })),
   }
-  const items = [...backups, ...periodsOf(points)]
+  const writer = clusterOf(await provenanceOfLog(catalog))
+  const items = [...backups, ...periodsOf(points).map((row) => ({ ...row, ...writer }))]
   const table = formatTable(items, COLUMNS)
   await session.print({ document, items, columns: COLUMNS, table: () => table, raw: `${table}\n` })
 }
 
-function rowOf({ backup, manifest: { takenAt, keys, files, changes } }: Complete): Row {
+function clusterOf(provenance: Provenance): Pick<Row, 'cluster' | 'clusterId'> {
+  return { cluster: provenance.clusterName, clusterId: idOf(provenance) }
+}
+
+function rowOf({ backup, manifest }: Complete): Row {
+  const { takenAt, keys, files, changes } = manifest
   const kind = changes === undefined ? 'full' : 'incremental'
-  return { kind, time: takenAt, keys, bytes: bytesOf(changes ?? files), backup: backup.location }
+  return {
+    kind,
+    time: takenAt,
+    keys,
+    bytes: bytesOf(changes ?? files),
+    backup: backup.location,
+    ...clusterOf(manifest),
+  }
 }
 
 /** A week has tens of thousands of points, so each unbroken series is one row. */

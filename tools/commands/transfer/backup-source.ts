@@ -1,14 +1,28 @@
 /** The options and warnings with which `restore` and `backup-diff` choose their records. */
 import { bytesToLatin1 } from '../../../src/base/index.ts'
-import type { Catalog, Source } from '../../backup/catalog.ts'
+import { type Catalog, chooseSource, type Source } from '../../backup/catalog.ts'
+import type { Complete } from '../../backup/folders.ts'
+import { isEmptyBackup } from '../../backup/manifest.ts'
+import { idOf, type Origin, Origins, type Provenance } from '../../backup/origins.ts'
 import { Selection } from '../../backup/restore/selection.ts'
-import { argumentBytes, printable, type Session, UsageError, write } from '../../cli/index.ts'
+import {
+  argumentBytes,
+  CliError,
+  EXIT,
+  printable,
+  type Session,
+  shellWord,
+  UsageError,
+  write,
+} from '../../cli/index.ts'
 import { withRetries } from '../../cli/retry.ts'
-import { identifyCluster, matchesName, sharesId } from '../../transfer/identity.ts'
+import { type Cluster, identifyCluster, matchesName } from '../../transfer/identity.ts'
 
 export const AT_HELP = 'use the newest restore point up to this time or age, such as 2026-01-31T12:00:00Z or 15m'
+export const FROM_CLUSTER_HELP = "use the backups of the cluster with this name or id, instead of the target's own"
 
 export interface SourceFlags {
+  readonly fromCluster?: string
   readonly at?: string
   readonly prefix?: string
   readonly into?: string
@@ -26,17 +40,83 @@ export function selectionOf({ prefix, into }: SourceFlags, isBase64 = false): Se
   return new Selection()
 }
 
-export async function warnAboutUnreadable({ context }: Session, { unreadable }: Catalog): Promise<void> {
-  for (const { error } of unreadable) await write(context.stderr, `warning: ${error.message}\n`)
+export interface Choice {
+  readonly source: Source
+  /** The backups and points of the source's cluster. */
+  readonly catalog: Catalog
+  /** The newest backup with keys of another cluster, if the repository has one. */
+  readonly alternative: Complete | undefined
 }
 
-/** A copy of the cluster has its ids, so only the name shows that a backup holds the copy's data. */
-export async function warnAboutName(session: Session, { takenAt, manifest, replay }: Source): Promise<void> {
-  const { cluster = [], clusterName } = replay?.point ?? manifest
-  if (clusterName === undefined) return
-  const { ids, name } = await withRetries(session, (untilMs) => identifyCluster(session, untilMs))
-  if (!sharesId(cluster, ids) || matchesName(clusterName, name)) return
-  const text = `the backup as of ${takenAt} was taken from cluster ${clusterName}, but this cluster is named ${name}`
+/**
+ * Chooses the backup or point for the session's cluster, and warns if it is another cluster's. `resumedMs` is the time
+ * of the source of an interrupted restore, which stays chosen even if the cluster has been backed up since.
+ */
+export async function chooseFor(
+  session: Session,
+  whole: Catalog,
+  { fromCluster }: SourceFlags,
+  atMs: number | undefined,
+  resumedMs?: number,
+): Promise<Choice> {
+  const say = (text: string) => write(session.context.stderr, `${printable(text)}\n`)
+  const target = await withRetries(session, (untilMs) => identifyCluster(session, untilMs))
+  const origins = await Origins.read(whole, target)
+  const pinned = resumedMs === undefined ? undefined : await chooseSource(whole, resumedMs)
+  const resumed = pinned !== undefined && Date.parse(pinned.takenAt) === resumedMs ? pinned : undefined
+  const origin = resumed === undefined ? chooseOrigin(origins, whole, fromCluster) : origins.of(provenanceOf(resumed))
+  const catalog = origin === undefined ? whole : origins.narrow(origin, fromCluster ?? target.name)
+  const others = origins.all.filter((each) => each !== origin)
+  const copies = whole.finished
+    .filter((each) => origins.of(each.manifest) === origin && !catalog.finished.includes(each))
+    .map(({ manifest }) => `the copy ${manifest.clusterName}`)
+  const ignored = [...others.map(describe), ...new Set(copies)]
+  if (ignored.length > 0 && fromCluster === undefined && resumed === undefined)
+    await say(`ignoring the backups of ${ignored.join(', ')}; --from-cluster selects them`)
+  const source = resumed ?? (await chooseSource(catalog, resumedMs ?? atMs))
+  for (const { error } of whole.unreadable) await write(session.context.stderr, `warning: ${error.message}\n`)
+  const doubt = doubtAbout(provenanceOf(source), origins, target)
+  if (doubt !== undefined) await say(`warning: the backup as of ${source.takenAt} ${doubt}`)
+  const alternative = whole.finished.findLast(
+    ({ manifest }) => !isEmptyBackup(manifest) && others.some((other) => other === origins.of(manifest)),
+  )
+  return { source, catalog, alternative }
+}
+
+/** Returns undefined if no backup records a cluster. */
+function chooseOrigin(origins: Origins, { repository }: Catalog, wanted: string | undefined): Origin | undefined {
+  const candidates = origins.candidates(wanted)
+  if (candidates.length === 1 || (candidates.length === 0 && wanted === undefined)) return candidates[0]
+  const isMissing = candidates.length === 0
+  const listed = (isMissing ? origins.all : candidates).map(describe).join(', ')
+  const problem = isMissing
+    ? `has no backup of cluster ${wanted}${listed === '' ? '' : `, only of ${listed}`}`
+    : `has backups of several ${wanted === undefined ? 'other clusters' : 'clusters of that name'}: ${listed}`
+  throw new CliError(
+    isMissing ? EXIT.notFound : EXIT.precondition,
+    isMissing ? 'INVALID_ARGUMENT' : 'PRECONDITION_FAILED',
+    printable(`${repository.location} ${problem}`),
+    [`flotilla backup-list ${shellWord(repository.location)}`],
+    'choose one with --from-cluster and its name or id',
+  )
+}
+
+function provenanceOf({ manifest, replay }: Source): Provenance {
+  return replay?.point ?? manifest
+}
+
+function describe({ ids, names }: Origin): string {
+  return `cluster ${names.at(-1) ?? 'without a name'} (id ${idOf({ cluster: ids })})`
+}
+
+/** Returns why the backup may not hold the target's data. */
+function doubtAbout(provenance: Provenance, origins: Origins, { ids, name }: Cluster): string | undefined {
+  const origin = origins.of(provenance)
+  if (origin === undefined) return origins.all.length > 1 ? 'does not record its cluster' : undefined
+  if (ids.length === 0) return undefined
+  if (origin !== origins.own) return `was taken from ${describe(origin)}, which is not this cluster`
+  // A copy of the cluster has its ids, so only the name shows that a backup holds the copy's data.
+  if (matchesName(provenance.clusterName, name)) return undefined
   const cause = 'unless the cluster was renamed, one is a copy of the other, and their data may differ'
-  await write(session.context.stderr, `warning: ${printable(text)}; ${cause}\n`)
+  return `was taken from cluster ${provenance.clusterName}, but this cluster is named ${name}; ${cause}`
 }

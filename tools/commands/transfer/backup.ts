@@ -167,11 +167,11 @@ function snapshotBackup(location: string, flags: BackupFlags, command: string): 
     }
     if (everyMs === undefined) await save()
     else {
-      const newest = await newestBackup(folder)
       // Detect a wrong address, token or folder now, instead of at the next scheduled backup.
       await scanPages(session, { limit: 1, keysOnly: true }).next()
       await ageReport?.register('starting')
-      const { name } = await owner.verify(session)
+      const { ids, name } = await owner.verify(session)
+      const newest = await newestBackup(folder, ids)
       // A backup under another name must not postpone the adoption of the folder.
       const isOwn = newest !== undefined && matchesName(newest.manifest.clusterName, name)
       await runSchedule(session.context, {

@@ -2,7 +2,8 @@
 
 import { type Command, Option } from 'commander'
 import { latin1ToBytes, utf8Decode } from '../../../src/base/index.ts'
-import { type Catalog, chooseSource, readCatalog, type Source } from '../../backup/catalog.ts'
+import { readCatalog, type Source } from '../../backup/catalog.ts'
+import type { Complete } from '../../backup/folders.ts'
 import { timeOf } from '../../backup/log/log.ts'
 import { isEmptyBackup } from '../../backup/manifest.ts'
 import { lastPopulatedPoint } from '../../backup/restore/last-populated-point.ts'
@@ -26,10 +27,10 @@ import {
   write,
 } from '../../cli/index.ts'
 import { CONCURRENCY_DEFAULT, parseConcurrency } from '../../transfer/bulk/parallel.ts'
-import { isReplaced } from '../../transfer/identity.ts'
+import { matchesName } from '../../transfer/identity.ts'
 import { jsonKeyOf } from '../../transfer/keys.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
-import { AT_HELP, type SourceFlags, selectionOf, warnAboutName, warnAboutUnreadable } from './backup-source.ts'
+import { AT_HELP, type Choice, chooseFor, FROM_CLUSTER_HELP, type SourceFlags, selectionOf } from './backup-source.ts'
 
 interface RestoreFlags extends SourceFlags {
   readonly concurrency: string
@@ -48,8 +49,12 @@ export function addRestore(parent: Command, registry: Registry): void {
   parent
     .command('restore')
     .description('restore a backup or restore point into a cluster')
-    .argument('<dir>', 'a backup, or a directory or s3:// URL with backups (restores the newest)')
+    .argument(
+      '<dir>',
+      'a backup, or a directory or s3:// URL with backups (restores the newest, preferring those of this cluster)',
+    )
     .option('--at <time>', AT_HELP)
+    .option('--from-cluster <name>', FROM_CLUSTER_HELP)
     .option('--prefix <prefix>', 'restore only the keys with this prefix')
     .option('--into <prefix>', 'with --prefix: restore the keys under this prefix instead')
     .addOption(new Option('--if-absent', 'restore only the keys that do not exist').conflicts(['overwrite', 'replace']))
@@ -82,18 +87,18 @@ async function restore(session: Session, location: string, flags: RestoreFlags):
   if (flags.replace === true && flags.prefix === undefined) throw new UsageError('--replace requires --prefix')
   const selection = selectionOf(flags)
   const atMs = flags.at === undefined ? undefined : restoreTimeOf(flags.at, context.clock.wallMs())
-  const catalog = await readCatalog(await openStorage(location, context))
+  const whole = await readCatalog(await openStorage(location, context))
   // An age, and the newest point, have moved since the interrupted attempt.
   const isPinned = flags.resume === true && (flags.at === undefined || isAge(flags.at))
-  const checkpoints = (ifAbsent: boolean) => checkpointsOf(catalog, selection, ifAbsent, context.env)
+  const checkpoints = (ifAbsent: boolean) => checkpointsOf(whole, selection, ifAbsent, context.env)
   const begun = isPinned ? await latestProgress(checkpoints(flags.ifAbsent === true)) : undefined
-  const source = await chooseSource(catalog, begun === undefined ? atMs : Date.parse(begun.takenAt))
+  const choice = await chooseFor(session, whole, flags, atMs, begun && Date.parse(begun.takenAt))
+  const { source, catalog } = choice
   if (atMs !== undefined || source.replay !== undefined || source.backup !== catalog.finished.at(-1)?.backup)
     await write(context.stderr, `using the restore point ${source.takenAt}\n`)
-  await warnAboutUnreadable(session, catalog)
-  // The newest backup is the wrong choice if it was taken after the cluster had been bootstrapped again.
-  await suggestBackup(context.stderr, catalog, source, true)
-  await warnAboutName(session, source)
+  // The cluster's own backup is the wrong choice if it was taken after the cluster had been bootstrapped again.
+  if (flags.fromCluster === undefined && mayBePredecessor(choice))
+    await suggestBackup(context.stderr, choice.alternative, ' from a different cluster')
   const restored = await restoreBackup(session, {
     source,
     selection,
@@ -104,7 +109,7 @@ async function restore(session: Session, location: string, flags: RestoreFlags):
     isResumed: flags.resume === true,
     isSalvage: flags.salvage === true,
     isDryRun: flags.dryRun === true,
-    warnEmpty: () => warnEmpty(context, catalog, source, selection),
+    warnEmpty: () => warnEmpty(context, choice, selection),
     confirm: (effect) =>
       confirmOnTerminal(
         context,
@@ -136,6 +141,7 @@ function commandOf({ location, takenAt, replay }: Source, flags: RestoreFlags): 
   const words = [
     location,
     ...(replay === undefined ? [] : ['--at', takenAt]),
+    ...(replay === undefined || flags.fromCluster === undefined ? [] : ['--from-cluster', flags.fromCluster]),
     ...(flags.prefix === undefined ? [] : ['--prefix', flags.prefix]),
     ...(flags.into === undefined ? [] : ['--into', flags.into]),
     ...(mode === 'empty' ? [] : [`--${mode}`]),
@@ -192,14 +198,17 @@ async function warnAboutKept(
   await write(stderr, `${lines.join('\n  ')}\n`)
 }
 
-async function warnEmpty({ stderr }: Context, catalog: Catalog, source: Source, selection: Selection): Promise<void> {
+async function warnEmpty({ stderr }: Context, { catalog, source }: Choice, selection: Selection): Promise<void> {
   const { location, takenAt, manifest, replay } = source
   const warn = (text: string) => write(stderr, `warning: ${text}\n`)
   if (selection.isEverything || (replay === undefined && isEmptyBackup(manifest))) {
     await warn(
       `${replay === undefined ? location : `the restore point ${takenAt}`} is empty, so no keys will be restored`,
     )
-    await suggestBackup(stderr, catalog, source, false)
+    await suggestBackup(
+      stderr,
+      catalog.finished.findLast((each) => !isEmptyBackup(each.manifest)),
+    )
   } else await warn(`no key had the prefix ${displayKey(selection.prefix)} at ${takenAt}`)
   const earlier = catalog.points.filter(({ sequence, timeMs }) =>
     replay === undefined ? timeMs <= Date.parse(takenAt) : sequence < replay.point.sequence,
@@ -213,19 +222,12 @@ async function warnEmpty({ stderr }: Context, catalog: Catalog, source: Source, 
   }
 }
 
-/** Names the newest backup with keys, either of the source's cluster or of a different one. */
-async function suggestBackup(
-  stderr: Context['stderr'],
-  { finished }: Catalog,
-  source: Source,
-  isForeign: boolean,
-): Promise<void> {
-  const ids = source.manifest.cluster ?? []
-  const other = finished.findLast(
-    ({ manifest }) => !isEmptyBackup(manifest) && isReplaced({ ids: manifest.cluster ?? [] }, { ids }) === isForeign,
-  )
+function mayBePredecessor({ source: { manifest }, alternative }: Choice): boolean {
+  return isEmptyBackup(manifest) || matchesName(alternative?.manifest.clusterName, manifest.clusterName)
+}
+
+async function suggestBackup(stderr: Context['stderr'], other: Complete | undefined, origin = ''): Promise<void> {
   if (other === undefined) return
-  const origin = isForeign ? ' from a different cluster' : ''
   await write(
     stderr,
     `warning: ${other.backup.location} has ${other.manifest.keys} keys${origin}; name it to restore it instead\n`,

@@ -63,6 +63,8 @@ export type Area =
   | 'reloads'
   | 'backup'
   | 'backup-writers'
+  | 'backup origins'
+  | 'certificates'
   | 'undo'
   | 'resume'
   | 'transfer'
@@ -230,6 +232,8 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/tools/backup/writers.core.test.ts',
     'test/tools/backup/folder-owner.core.test.ts',
   ],
+  'backup origins': ['test/tools/backup/origins.core.test.ts'],
+  certificates: ['test/diagnostics/certificates.test.ts', 'test/tools/provision/provision.test.ts'],
   undo: ['test/tools/backup/diff.core.test.ts', 'test/tools/backup/restore/collections.core.test.ts'],
   resume: ['test/tools/commands/transfer/import.core.test.ts', 'test/tools/transfer/resume-target.core.test.ts'],
   backup: [
