@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
+import { silentEvents } from '../../src/base/index.ts'
 import { loadConfig } from '../../src/config/index.ts'
 import { Certificates, renewalProblem } from '../../src/diagnostics/index.ts'
 import { reloadGateway } from '../../src/node/gateway-settings.ts'
@@ -57,7 +58,7 @@ test('a reload keeps a valid certificate instead of one that is not valid now', 
       isWithoutStore: true,
     })
     assert(loaded.ok, loaded.ok ? '' : loaded.errors.join('\n'))
-    return [reloadGateway(gateway, loaded.config, loaded.config, { emit: () => {} }) === undefined, gateway.tls?.cert]
+    return [reloadGateway(gateway, loaded.config, loaded.config, silentEvents) === undefined, gateway.tls?.cert]
   }
   for (const invalid of [past, future]) assert.deepEqual(reload(invalid), [false, current.cert])
   const renewed = await valid(-1, 300)

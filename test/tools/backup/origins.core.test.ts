@@ -64,7 +64,8 @@ test('a repository of several clusters', async (t) => {
   for (const kind of ['folder', 'bucket'])
     await t.test(`in a ${kind} yields the target's own backups, and never a guess`, async (t) => {
       const s3 = kind === 'bucket' ? await startMockS3(t) : undefined
-      const { on, backup, chosen } = await setUp(t, store, s3?.url ?? temporaryDirectory(t), s3?.env)
+      const location = s3 === undefined ? temporaryDirectory(t) : 's3://bucket/prod'
+      const { on, backup, chosen } = await setUp(t, store, location, s3?.env)
       await backup('prod:a', 'prod')
       assert.deepEqual(await chosen('new:n'), ['prod', 'foreign'])
       const { takenAt } = await backup('staging:s', 'staging')
