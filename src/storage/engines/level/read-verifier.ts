@@ -296,14 +296,15 @@ function meets(read: EngineKey | EngineRange, { start, end }: EngineRange): bool
 function unverifiedBlocks({ index, filter, blocks }: Verified, dependencies: readonly Dependency[]): number[] {
   const found: number[] = []
   for (const { start, end, keyHash } of dependencies) {
-    const last = Math.min(index.blocksBelow(end), index.length - 1)
-    for (let block = index.blocksBelow(start); block <= last; block++) {
-      if (blocks[block] === 1) continue
-      if (keyHash === undefined || filter === undefined || mayContain(filter, index.offsetOf(block), keyHash))
-        found.push(block)
+    for (let block = index.blocksBelow(start); block < index.length; block++) {
+      const isNeeded =
+        blocks[block] !== 1 &&
+        (keyHash === undefined || filter === undefined || mayContain(filter, index.offsetOf(block), keyHash))
+      if (isNeeded) found.push(block)
+      if (!index.isBelow(block, end)) break
     }
   }
-  return dependencies.length === 1 ? found : [...new Set(found)].sort((a, b) => a - b)
+  return dependencies.length === 1 || found.length < 2 ? found : [...new Set(found)].sort((a, b) => a - b)
 }
 
 function memoryBytesOf({ index, filter, blocks }: Verified): number {

@@ -70,12 +70,17 @@ export class TableIndex {
     return OVERHEAD_BYTES + this.#keys.length + this.#keyOffsets.byteLength + this.#offsets.byteLength
   }
 
+  /** Whether all keys of the block are below `key`. */
+  isBelow(block: number, key: Uint8Array): boolean {
+    return compareKeys(key, this.#keys, this.#keyOffsets[block], this.#keyOffsets[block + 1]) > 0
+  }
+
   /** The number of leading blocks whose keys are all below `key`. */
   blocksBelow(key: Uint8Array): number {
     let low = 0
     for (let high = this.length; low < high; ) {
       const middle = (low + high) >>> 1
-      if (compareKeys(key, this.#keys, this.#keyOffsets[middle], this.#keyOffsets[middle + 1]) > 0) low = middle + 1
+      if (this.isBelow(middle, key)) low = middle + 1
       else high = middle
     }
     return low
