@@ -6,15 +6,14 @@ import { json } from '../../../tools/dev/cluster/http.ts'
 import { poll } from '../../../tools/dev/cluster/poll.ts'
 import { ProcessCluster, type ShardView } from '../../../tools/dev/cluster/process-cluster.ts'
 import { TEST_TOKENS, TOKEN } from '../../../tools/dev/cluster/test-token.ts'
-import { EarlierBuild, reasonToSkip } from '../../support/earlier-build.ts'
+import { EarlierBuild, RELEASES, reasonToSkip } from '../../support/earlier-build.ts'
 
-const RELEASE_0_7_0 = 'a186eb88'
 const WAIT_MS = 60_000
 
 test('stored tokens are revoked and used while a store of 0.7.0 leads every group', {
-  skip: reasonToSkip(RELEASE_0_7_0),
+  skip: reasonToSkip(RELEASES['0.7.0']),
 }, async (t) => {
-  const build = new EarlierBuild(RELEASE_0_7_0)
+  const build = new EarlierBuild(RELEASES['0.7.0'])
   t.after(() => build.remove())
   const commandOf = (id: string, file: string) => (id === 's1' ? build.command(file) : undefined)
   const config = { gateway: { tokens: TEST_TOKENS } }
