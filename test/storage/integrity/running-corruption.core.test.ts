@@ -110,6 +110,7 @@ for (const setting of ['none', 'snappy'] as const) {
       assert.deepEqual((await store.getMany([HIT])).map(text), [valueFor(1_000, 'new')])
       hideKey(directory)
       age()
+      assert.deepEqual((await store.getMany([keyOf(500)])).map(text), [valueFor(500, 'new')])
       await assert.rejects(store.getMany([HIT]), isDamaged)
       await poll('the loss is reported', 30_000, () => isLost(HIT))
       assert.equal(isLost(keyOf(500)), false)

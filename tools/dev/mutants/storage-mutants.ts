@@ -43,6 +43,14 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     breaks: 'a read finds corruption that is some seconds old',
   },
   {
+    id: 'trust a block that could be read',
+    area: 'corrupt tables',
+    file: 'src/storage/engines/level/table-file.ts',
+    before: 'bytesRead === length && isSound(',
+    after: 'bytesRead === length || isSound(',
+    breaks: 'a corrupt table never hides a key or exposes its older version',
+  },
+  {
     id: 'trust the filter of a table',
     area: 'corrupt tables',
     file: 'src/storage/engines/level/read-verifier.ts',

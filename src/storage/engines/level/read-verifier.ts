@@ -36,6 +36,7 @@ import { overlapsSpan, type Span, type TableEvents, TableSet } from './table-set
 /** `docs/guarantees.md` states it. */
 export const TRUST_MS = 5_000
 const CONCURRENT_CHECKS = 4
+const BLOCKS_PER_SHORT_READ = 4
 /** With short keys, enough for about 100 GB of tables, or 10 GB with Snappy. Beyond that, a read may load an index again. */
 const CACHE_BYTES = 128 * 1024 * 1024
 /** A failed read stops the store, so a check waits this long for a free file descriptor. */
@@ -67,6 +68,7 @@ interface Dependency extends Span {
 /** The parts of a table that have been verified since `sinceMs`. */
 interface Verified {
   readonly sinceMs: number
+  readonly file: string
   readonly index: TableIndex
   readonly filter: Buffer | undefined
   /** One flag per data block. */
@@ -93,6 +95,7 @@ export class ReadVerifier {
   readonly #fences: Fence[] = []
   #cachedBytes = 0
   #lifted = 0
+  #isClosed = false
   #failure: DataStoreError | undefined
 
   constructor(directory: string, clock: Clock, events = IGNORED) {
@@ -127,6 +130,7 @@ export class ReadVerifier {
     if (verified === undefined) return
     this.#verified.delete(number)
     this.#cachedBytes -= memoryBytesOf(verified)
+    this.#blocking.close(verified.file)
   }
 
   /** Resolves when the inputs of the known compactions have been checked. It never rejects. */
@@ -137,6 +141,8 @@ export class ReadVerifier {
 
   /** The engine must be closed. Only the links of corrupt inputs remain, for the next start. */
   async close(): Promise<void> {
+    this.#isClosed = true
+    this.#blocking.closeAll()
     await this.tables.stop()
     await Promise.all(this.#inputs.values())
     await this.tables.links.remove([...this.tables.live.values()])
@@ -161,9 +167,12 @@ export class ReadVerifier {
     const checks: Promise<void>[] = []
     for (const [table, dependencies] of touched) {
       const verified = this.#trusted(table)
-      const blocks = verified && unverifiedBlocks(verified, dependencies)
-      if (verified === undefined || blocks === undefined) checks.push(this.#checkTable(table, dependencies))
-      else if (blocks.length > 0) checks.push(this.#checkBlocks(table, verified, blocks))
+      if (verified === undefined) {
+        checks.push(this.#checkTable(table, dependencies))
+        continue
+      }
+      const blocks = this.#checkAtOnce(verified, unverifiedBlocks(verified, dependencies), dependencies.length)
+      if (blocks.length > 0) checks.push(this.#checkBlocks(table, verified, blocks))
     }
     if (checks.length > 0) await Promise.all(checks)
     if (this.#failure !== undefined) throw this.#failure
@@ -176,6 +185,17 @@ export class ReadVerifier {
   #trusted({ number }: LiveTable): Verified | undefined {
     const verified = this.#verified.get(number)
     return verified !== undefined && this.#clock.nowMs() - verified.sinceMs < TRUST_MS ? verified : undefined
+  }
+
+  /** Checks the blocks of gets and short scans without a promise. Returns those that are left. */
+  #checkAtOnce({ file, index, blocks: flags }: Verified, blocks: number[], reads: number): number[] {
+    if (blocks.length === 0 || blocks.length > BLOCKS_PER_SHORT_READ * reads || this.#isClosed) return blocks
+    for (const [i, block] of blocks.entries()) {
+      const offset = index.offsetOf(block)
+      if (!this.#blocking.isSound(file, offset, index.offsetOf(block + 1) - offset)) return blocks.slice(i)
+      flags[block] = 1
+    }
+    return []
   }
 
   async #checkTable(table: LiveTable, dependencies: readonly Dependency[]): Promise<void> {
@@ -202,7 +222,7 @@ export class ReadVerifier {
       },
     })
     if (!exists || index === undefined) return undefined
-    const verified = { sinceMs, index, filter, blocks: new Uint8Array(index.length) }
+    const verified = { sinceMs, file: this.tables.fileOf(table), index, filter, blocks: new Uint8Array(index.length) }
     this.forget(table)
     if (!this.tables.live.has(table.number) && !this.#inputs.has(table)) return verified
     this.#verified.set(table.number, verified)
@@ -255,6 +275,8 @@ export class ReadVerifier {
 
   #checkInputs(inputs: readonly LiveTable[]): void {
     for (const table of inputs) {
+      // Its link can then free the space, and does so off the event loop.
+      this.forget(table)
       const check = async (): Promise<void> => {
         await this.#checkInput(table, inputs).catch((error: unknown) => {
           if (!(error instanceof DataStoreError)) throw error

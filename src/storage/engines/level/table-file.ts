@@ -6,16 +6,22 @@
 import fs from 'node:fs'
 import { promisify } from 'node:util'
 import type { Clock } from '../../../base/index.ts'
+import { isSound, TRAILER_BYTES } from './block.ts'
 
 const BLOCKING_BYTES_MAX = 128 * 1024
 /** A read from the page cache takes a fraction of this. */
 const SLOW_MS = 0.2
 /** After a slow call, the thread pool is used for this multiple of its duration, which bounds the loop's share. */
-const PAUSE_FACTOR = 16
+const PAUSE_FACTOR = 4
+/** Opening and closing a file takes longer than checking a compressed block. */
+const OPEN_FILES_MAX = 128
 
-/** Decides whether the file operations of one engine may block the event loop. */
+/** The file operations of one engine that block the event loop. */
 export class BlockingReads {
   readonly #clock: Clock
+  /** File descriptors by path, oldest first. */
+  readonly #files = new Map<string, number>()
+  #scratch: Buffer | undefined
   #pausedUntilMs = Number.NEGATIVE_INFINITY
 
   constructor(clock: Clock) {
@@ -30,6 +36,44 @@ export class BlockingReads {
     const endedMs = this.#clock.nowMs()
     if (endedMs - startedMs > SLOW_MS) this.#pausedUntilMs = endedMs + PAUSE_FACTOR * (endedMs - startedMs)
     return result
+  }
+
+  /**
+   * The common case of a get, without allocations. Returns false unless the block and its trailer are known to be sound.
+   * `checkTable` then gives the verdict.
+   */
+  isSound(path: string, offset: number, length: number): boolean {
+    if (length > BLOCKING_BYTES_MAX) return false
+    this.#scratch ??= Buffer.allocUnsafeSlow(BLOCKING_BYTES_MAX)
+    const bytes = this.#scratch
+    try {
+      const bytesRead = this.attempt(() => fs.readSync(this.#open(path), bytes, 0, length, offset))
+      return bytesRead === length && isSound(bytes, 0, { offset, bytes: length - TRAILER_BYTES })
+    } catch {
+      return false
+    }
+  }
+
+  #open(path: string): number {
+    const known = this.#files.get(path)
+    if (known !== undefined) return known
+    const [oldest] = this.#files.size < OPEN_FILES_MAX ? [] : this.#files.keys()
+    if (oldest !== undefined) this.close(oldest)
+    const fd = fs.openSync(path, 'r')
+    this.#files.set(path, fd)
+    return fd
+  }
+
+  /** Closes the file if `isSound` has opened it. */
+  close(path: string): void {
+    const fd = this.#files.get(path)
+    if (fd === undefined) return
+    this.#files.delete(path)
+    fs.closeSync(fd)
+  }
+
+  closeAll(): void {
+    for (const path of this.#files.keys()) this.close(path)
   }
 }
 

@@ -84,7 +84,7 @@ test('a check is trusted for some seconds, and a get reads no block that the fil
   const { directory } = await writeTable()
   let nowMs = 0
   const verify = await verifierOf(t, directory, { ...testClock, nowMs: () => nowMs })
-  const read = t.mock.method(TableFile.prototype, 'read')
+  const read = t.mock.method(syncFs, 'readSync')
   const readsOf = async (key: string): Promise<number> => {
     read.mock.resetCalls()
     await verify([key])
@@ -130,7 +130,7 @@ test('reads leave the event loop for a while after a slow one', async (t) => {
     return readSync(...call)
   })
   const counts: number[] = []
-  for (const idleMs of [0, 0, 100, 100]) {
+  for (const idleMs of [0, 0, 30, 30]) {
     nowMs += idleMs
     assert.ok((await table.read(0, 100)).includes(keyOf(0)))
     counts.push(slowRead.mock.callCount())
