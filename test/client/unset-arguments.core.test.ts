@@ -113,6 +113,7 @@ testBothClients('unset arguments', {
   async 'a range delete from the lowest key empties a namespace or the cluster'(db) {
     for (const key of ['\0', 'tenant/\0', 'tenant/k', 'z']) await db.put(key, '1')
     assert.equal(await db.namespace('tenant/').deleteRange({ start: '\0' }), 2)
-    assert.equal(await db.deleteRange({ start: '\0' }), 2)
+    assert.equal(await db.namespace('').deleteRange({ start: 'y', end: '~' }), 1)
+    assert.equal(await db.deleteRange({ start: '\0' }), 1)
   },
 })

@@ -40,9 +40,11 @@ export class KeyPrefix {
   range<Options extends Bounds>(options: Options): Options {
     checkObject(options, 'options')
     const { prefix = '', start = '', end } = options
+    const joined = this.join(prefix, 'a prefix')
     return {
       ...options,
-      prefix: this.join(prefix, 'a prefix'),
+      // A range delete rejects an empty prefix, which the empty namespace would add.
+      ...(joined.length === 0 ? {} : { prefix: joined }),
       start: this.join(start?.length === 0 ? '\0' : start, 'start'),
       ...(end === undefined ? {} : { end: this.join(end, 'end') }),
     }
