@@ -2,7 +2,7 @@ import type { MapChange, ShardMap, StoreId, StoreInfo } from '../../shard-map/in
 import type { PlacementCommand, PlacementResult } from '../machine/index.ts'
 import type { PlacementOptions } from './options.ts'
 
-/** Registers new stores in the map and updates their addresses and versions, based on their heartbeats. */
+/** Registers new stores in the map, and updates their addresses, versions and missing hosts, based on their heartbeats. */
 
 type Propose = (command: PlacementCommand, done: (result: PlacementResult | undefined) => void) => void
 
@@ -23,17 +23,16 @@ export class Registration {
 
   /** Proposes a change if one is needed, and only then calls `done`. `isAdmitted` is checked for new stores. */
   register(info: StoreInfo, map: ShardMap, isAdmitted: () => boolean, done: (isApplied: boolean) => void): void {
-    const { id, incarnation, address, version } = info
+    const { id, incarnation, address } = info
     const known = map.stores.find((store) => store.id === id)
     if (this.#proposed.has(id)) return
     if (known !== undefined && known.incarnation !== '' && known.incarnation !== incarnation) return
     const isRegistered = known !== undefined && known.incarnation === incarnation
-    if (isRegistered && known.address === address && known.version === version) return
-    if (!isRegistered && !isAdmitted()) return
+    const change = isRegistered
+      ? updateOf(known, info)
+      : ({ kind: 'register-store', store: { ...info, state: 'up' } } as const)
+    if (change === undefined || (!isRegistered && !isAdmitted())) return
     this.#proposed.add(id)
-    const change: MapChange = isRegistered
-      ? { kind: 'update-store', store: id, incarnation, address, version }
-      : { kind: 'register-store', store: { ...info, state: 'up' } }
     this.#propose({ kind: 'change', change }, (result) => {
       this.#proposed.delete(id)
       if (result?.kind === 'applied') {
@@ -45,4 +44,13 @@ export class Registration {
       done(result?.kind === 'applied')
     })
   }
+}
+
+function updateOf(known: StoreInfo, { id, incarnation, address, version, labels }: StoreInfo): MapChange | undefined {
+  if (known.address !== address || known.version !== version)
+    return { kind: 'update-store', store: id, incarnation, address, version }
+  // Without a host, a store would not count as sharing a machine with any other.
+  if (known.labels.host === undefined && labels.host !== undefined)
+    return { kind: 'label-store', store: id, labels: { host: labels.host } }
+  return undefined
 }

@@ -20,3 +20,17 @@ for (const [title, settings, expected] of CASES) {
     assert.deepEqual(labels, expected)
   })
 }
+
+test('a registered store without a host receives its host name, and keeps its other labels', async (t) => {
+  const { base } = await startStore(t, { 'store.labels.zone': 'z' })
+  const url = `${base}/admin/stores/s1`
+  const labelsWith = (name: string) => async () => {
+    const store = (await (await fetch(url)).json()) as { state: string; labels: object }
+    return store.state === 'up' && 'host' in store.labels && name in store.labels && store.labels
+  }
+  await poll('the store has registered', 60_000, labelsWith('zone'))
+  const body = JSON.stringify({ labels: { host: null, rack: 'r' } })
+  assert.ok((await fetch(url, { method: 'PATCH', headers: { 'content-type': 'application/json' }, body })).ok)
+  const labels = await poll('the host has returned', 60_000, labelsWith('rack'))
+  assert.deepEqual(labels, { host: hostname(), rack: 'r', zone: 'z' })
+})
