@@ -8,7 +8,7 @@ import { type TestContext, test } from 'node:test'
 import { loadConfig } from '../../../src/config/index.ts'
 import { plain, writeFolder } from '../../../tools/provision/folder.ts'
 import { run } from '../../support/cli/run.ts'
-import { FLOTILLA } from '../../support/places.ts'
+import { FLOTILLA, ROOT } from '../../support/places.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 const HOSTS = '10.0.0.1, DB-2.example,[FD00:0::3]'
@@ -249,12 +249,13 @@ test("a further name is never a host, so that no certificate is valid for anothe
 
 test('the inventory of release 0.7.0 opens, and keeps its format when it receives names', async (t) => {
   const out = await initialized(t)
-  const [file, fixture] = [path.join(out, 'cluster.json'), new URL('fixtures/cluster-0.7.0.json', import.meta.url)]
+  const file = path.join(out, 'cluster.json')
+  const fixture = path.join(ROOT, 'test/tools/provision/fixtures/cluster-0.7.0.json')
   cpSync(fixture, file)
   assert.equal((await run(['cluster', 'renew', out, '--out', `${out}-1`])).exitCode, 0)
   assert.deepEqual([namesIn(`${out}-1`, 's2'), readFileSync(file)], ['db-2.example', readFileSync(fixture)])
   await run(['cluster', 'renew', out, '--out', `${out}-2`, '--names', 'lb'])
-  const parse = (name: string | URL) => JSON.parse(readFileSync(name, 'utf8'))
+  const parse = (name: string) => JSON.parse(readFileSync(name, 'utf8'))
   assert.deepEqual(parse(file), { ...parse(fixture), names: ['lb'] })
 })
 
