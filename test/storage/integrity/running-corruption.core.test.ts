@@ -1,21 +1,31 @@
 /** Corrupts the tables of a running LevelDB store, whose scrubber reads nothing by itself. No read may be wrong. */
 import assert from 'node:assert/strict'
 import fs from 'node:fs'
+import type { FileHandle } from 'node:fs/promises'
+import { syncBuiltinESMExports } from 'node:module'
 import path from 'node:path'
 import { describe, type TestContext, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { ClassicLevel } from 'classic-level'
 import { SeededRandom } from '../../../src/base/index.ts'
 import { FlotillaError, openStore } from '../../../src/index.ts'
+import { encodeVarint } from '../../../src/storage/engines/level/block.ts'
 import { LevelKvStore } from '../../../src/storage/engines/level/index.ts'
 import { ReadVerifier, TRUST_MS } from '../../../src/storage/engines/level/read-verifier.ts'
-import { TableFile } from '../../../src/storage/engines/level/table-file.ts'
-import { type Compression, type DataStore, type KeyRange, openDataStore } from '../../../src/storage/index.ts'
+import {
+  type Compression,
+  type DataStore,
+  type KeyRange,
+  openDataStore,
+  UNKNOWN_GROUP,
+} from '../../../src/storage/index.ts'
 import { DATA_RANGE } from '../../../src/storage/layout.ts'
 import { poll } from '../../../tools/dev/cluster/poll.ts'
 import { bytes, text } from '../../support/bytes.ts'
 import { testClock } from '../../support/clocks/real-clock.ts'
 import { scaled } from '../../support/scale.ts'
 import { TEST_SEED } from '../../support/seed.ts'
-import { blocksOf, blockWith, compressionOf, flipBit } from '../../support/storage/compression.ts'
+import { blocksOf, blockWith, compressionOf, fileHandlePrototype, flipBit } from '../../support/storage/compression.ts'
 import { withCode } from '../../support/storage/data-stores.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
@@ -137,13 +147,15 @@ for (const setting of ['none', 'snappy'] as const) {
         // Half of them are in the filter, the index and the footer.
         const from = round % 2 === 0 ? 0 : last.offset + last.bytes
         const [offset, bit] = [from + random.below(size - from), random.below(8)]
+        const place = `TEST_SEED=${TEST_SEED}: bit ${bit} at ${offset} of ${size}`
         flipBit(last.file, offset, bit)
         age()
         const view = store.pin(ALL)
-        const values = await view.getMany(KEYS).catch((error: unknown) => assert.ok(isDamaged(error)))
+        const values = await view
+          .getMany(KEYS)
+          .catch((error: unknown) => assert.ok(isDamaged(error), `${place}: ${error}`))
         await view.close()
-        for (const [i, value] of values?.entries() ?? [])
-          assert.equal(text(value), valueFor(i, 'new'), `TEST_SEED=${TEST_SEED}: bit ${bit} at ${offset}`)
+        for (const [i, value] of values?.entries() ?? []) assert.equal(text(value), valueFor(i, 'new'), place)
         flipBit(last.file, offset, bit)
       }
     })
@@ -159,34 +171,76 @@ test('a get fails if the filter hides its key', async (t) => {
   await assert.rejects(store.getMany([HIT]), isDamaged)
 })
 
-test('a read does not pass the check of a compaction, and neither does a write', async (t) => {
-  const { store, engine, directory, age } = await running(t, 'none')
-  hideKey(directory)
-  age()
+test('an index that points beyond its file is corruption, not a failure of the disk', async (t) => {
+  const { store, directory } = await running(t, 'none', ['new'])
+  const { file, offset } = blockWith(directory, valueFor(1_000, 'new'))
+  flipBit(file, fs.readFileSync(file).lastIndexOf(encodeVarint(offset)) + encodeVarint(offset).length - 1, 6)
+  await assert.rejects(store.getMany([HIT]), isDamaged)
+  await assert.rejects(store.scan({ ...PAGE, start: HIT, end: `${HIT}\0` }), isDamaged)
+})
+
+test('a nearly full disk has no links to the inputs of a compaction, unless they are corrupt', async (t) => {
+  const { engine, directory, store } = await running(t, 'none')
+  const corrupt = String(Number.parseInt(path.basename(hideKey(directory)), 10))
+  const { statfs } = fs.promises
+  t.mock.method(fs.promises, 'statfs', async (folder: string) => ({ ...(await statfs(folder)), bavail: 1 }))
+  syncBuiltinESMExports()
+  t.after(() => {
+    t.mock.restoreAll()
+    syncBuiltinESMExports()
+  })
+  const { compactRange } = ClassicLevel.prototype
+  let linked: string[] = []
+  t.mock.method(ClassicLevel.prototype, 'compactRange', function (this: ClassicLevel, ...range: [string, string]) {
+    linked = fs.readdirSync(path.join(directory, 'level.unverified'))
+    return Reflect.apply(compactRange, this, range)
+  })
+  await engine.compact(DATA_RANGE)
+  assert.deepEqual(linked, [corrupt])
+  await assert.rejects(store.getMany([HIT]), isDamaged)
+})
+
+test('reads and writes wait for the check of a compaction', async (t) => {
+  const { store, engine, directory } = await running(t, 'none')
+  const prototype = await fileHandlePrototype(hideKey(directory))
   // Holds the checks of whole tables, which have the only long reads.
   let [held, release] = [0, (): void => {}]
   const released = new Promise<void>((resolve) => {
     release = resolve
   })
-  const { read } = TableFile.prototype
-  t.mock.method(TableFile.prototype, 'read', async function (this: TableFile, offset: number, length: number) {
-    if (length > 256 * 1024 && ++held > 0) await released
-    return await read.call(this, offset, length)
+  const { read } = prototype
+  t.mock.method(prototype, 'read', async function (this: FileHandle, ...call: [Buffer, number, number, number]) {
+    if (call[2] > 256 * 1024 && ++held > 0) await released
+    return await Reflect.apply(read, this, call)
   })
   const compaction = engine.compact(DATA_RANGE)
-  try {
-    await poll('both inputs are being checked', 30_000, () => held >= 2)
-    const ended: string[] = []
-    store.setState(1, bytes('later'))
-    void store.flush().then(() => ended.push('write'))
-    await assert.rejects(store.getMany([HIT]), isDamaged)
-    for (const i of [1, 500, 1_500]) assert.equal(text((await store.getMany([keyOf(i)]))[0]), valueFor(i, 'new'))
-    await engine.exclusively(async () => {})
-    assert.deepEqual(ended, [])
-  } finally {
-    release()
-    await compaction
-  }
+  await poll('both inputs are being checked', 30_000, () => held >= 2)
+  let hasWritten = false
+  const write = engine.exclusively(async () => {
+    hasWritten = true
+  })
+  const get = assert.rejects(store.getMany([HIT]), isDamaged)
+  // These keys are outside the compaction.
+  for (let i = 0; i < 20; i++) await engine.getMany([`\x7f${i}`])
+  const wroteEarly = hasWritten
+  release()
+  await Promise.all([compaction, write, get])
+  assert.equal(wroteEarly, false)
+})
+
+test('an engine whose state record was corrupt when it was compacted is set aside at the next start', async (t) => {
+  const { store, engine, directory, watchLosses } = await running(t, 'none')
+  const { file, offset, content } = blockWith(directory, valueFor(0, 'new'))
+  flipBit(file, offset + content.indexOf('new'))
+  const isLost = watchLosses()
+  await engine.compact(DATA_RANGE)
+  await poll('the loss is reported', 30_000, () => isLost(HIT))
+  await poll('it is contained', 30_000, () => store.getMany([HIT]))
+  await store.close()
+  const options = { overlayBytes: 1 << 20, clock: testClock, onFatal: assert.fail }
+  const reopened = await openDataStore({ ...options, engine: { kind: 'classic-level', directory } })
+  t.after(() => reopened.close())
+  assert.deepEqual([reopened.damaged().map(({ group }) => group), reopened.state(1)], [[UNKNOWN_GROUP], undefined])
 })
 
 test('a tombstone that corruption has moved beyond its table deletes no key unnoticed', async (t) => {
@@ -258,10 +312,17 @@ test('openStore neither misses nor overwrites a key whose table has become corru
   for (let i = 0; i < 800; i++) await db.put(key(i), value)
   const files = (): string[] =>
     fs.readdirSync(path.join(directory, 'level')).map((name) => path.join(directory, 'level', name))
-  const tableWithKey = () => files().find((file) => file.endsWith('.ldb') && fs.readFileSync(file).includes(MARK))
-  await poll('the key is in a table', 30_000, () => tableWithKey() !== undefined)
-  const file = tableWithKey() ?? assert.fail()
-  flipBit(file, fs.readFileSync(file).indexOf(MARK) + 1)
-  await assert.rejects(db.get(key(20)), FlotillaError)
-  await assert.rejects(db.put(key(20), 'other', { ifAbsent: true }), FlotillaError)
+  const tablesWithKey = () => files().filter((file) => file.endsWith('.ldb') && fs.readFileSync(file).includes(MARK))
+  // A compaction can delete a file between its listing and its use.
+  await poll('the key is corrupt in every table', 30_000, () => {
+    const tables = tablesWithKey()
+    for (const file of tables) flipBit(file, fs.readFileSync(file).indexOf(MARK) + 1)
+    return tables.length > 0
+  })
+  // A scan for a split may just have verified the block.
+  await sleep(TRUST_MS)
+  await Promise.all([
+    assert.rejects(db.get(key(20)), FlotillaError),
+    assert.rejects(db.put(key(20), 'other', { ifAbsent: true }), FlotillaError),
+  ])
 })

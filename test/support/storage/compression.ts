@@ -1,6 +1,7 @@
 /** Selects the compression of a test's LevelDB, and finds the blocks in its tables. */
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { type FileHandle, open } from 'node:fs/promises'
 import path from 'node:path'
 import { uncompress } from 'snappyjs'
 import { type BlockHandle, decodeFooter, FOOTER_BYTES } from '../../../src/storage/engines/level/block.ts'
@@ -63,4 +64,11 @@ export function flipBit(file: string, offset: number, bit = 0): void {
 export function makeUndecodable({ file, offset, isCompressed }: StoredBlock): void {
   assert(isCompressed)
   flipBit(file, offset)
+}
+
+/** Node does not export the class. `file` is any existing file. */
+export async function fileHandlePrototype(file: string): Promise<FileHandle> {
+  const handle = await open(file, 'r')
+  await handle.close()
+  return Object.getPrototypeOf(handle)
 }

@@ -63,9 +63,9 @@ export const COMPRESSION_MUTANTS: readonly Mutant[] = [
   {
     id: 'reopen with a corrupt write-ahead log',
     area: 'reopening',
-    file: `${LEVEL}/level-handle.ts`,
-    before: 'await verify?.()',
-    after: '',
+    file: `${LEVEL}/level-kv-store.ts`,
+    before: 'if (!isDeepStrictEqual(before, await',
+    after: 'if (before.length < 0 && !isDeepStrictEqual(before, await',
     breaks: 'no batch is lost silently',
   },
   {

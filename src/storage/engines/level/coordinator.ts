@@ -5,6 +5,7 @@
 import type { ViewHolder } from '../../data-store.ts'
 import type { EngineKey, EngineRange } from '../../kv-store.ts'
 import type { Suspendable } from './level-handle.ts'
+import type { ReadVerifier } from './read-verifier.ts'
 import type { PreImages } from './undo/pre-images.ts'
 import type { UndoLog } from './undo/undo-log.ts'
 import { WriteGate } from './write-gate.ts'
@@ -32,7 +33,10 @@ export class LocalCoordinator implements Coordinator {
   /** Replaced by an owner that can find corrupt blocks. */
   repair: Coordinator['repair'] = async () => false
 
-  constructor(undoLog: UndoLog) {
+  readonly #verifier: ReadVerifier | undefined
+
+  constructor(undoLog: UndoLog, verifier: ReadVerifier | undefined) {
+    this.#verifier = verifier
     this.undoLog = undoLog
   }
 
@@ -47,6 +51,7 @@ export class LocalCoordinator implements Coordinator {
   /** Like `write`, but asks for the keys only if a snapshot is open. */
   writeLazily(keys: () => readonly EngineKey[], write: () => Promise<void>): Promise<void> {
     return this.gate.run(async () => {
+      if (this.#verifier !== undefined) await this.#verifier.inputsChecked()
       if (this.undoLog.hasSnapshots) await this.undoLog.save(keys())
       await write()
     })

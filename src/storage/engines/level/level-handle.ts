@@ -82,11 +82,19 @@ export class LevelHandle implements Suspendable {
     await this.level.close()
   }
 
-  /** `verify` runs before any user is admitted. */
-  async resume(options: OpenOptions = {}, verify?: () => Promise<void>): Promise<void> {
+  async resume(): Promise<void> {
+    await this.openAgain()
+    this.admitUsers()
+  }
+
+  /** The first step of `resume`. */
+  openAgain(options: OpenOptions = {}): Promise<void> {
     // Without its CURRENT file, LevelDB would create a new database and delete the tables.
-    await this.open({ ...options, createIfMissing: false })
-    await verify?.()
+    return this.open({ ...options, createIfMissing: false })
+  }
+
+  /** The second step of `resume`. */
+  admitUsers(): void {
     this.#admit()
     this.#waiting = undefined
   }

@@ -13,7 +13,7 @@
  * - A get, or a bounded series of gets, keeps its snapshot, and the write gate waits for it (`write-gate.ts`).
  * - A pinned view, a backup or a Raft snapshot reads the live engine and the undo log (`undo/undo-log.ts`).
  *
- * Life cycle of a batch: it waits for the throttle and the verifier, takes its turn at the write gate, saves the pre-images that open
+ * Life cycle of a batch: it waits for the throttle, takes its turn at the write gate, waits for the verifier, saves the pre-images that open
  * snapshots need, and is written and synced.
  *
  * Failure cases:
@@ -137,12 +137,11 @@ export class LevelKvStore implements KvStore {
     // The time to drain level 0 follows its bytes, so a large memtable must not shorten the delay per byte.
     const unitBytes = Math.min(writeBufferBytes, BASE_MEMTABLE_BYTES)
     const throttle = new WriteThrottle(countTables, unitBytes / (remote === undefined ? 1 : BACKGROUND_FACTOR))
-    this.#coordinator = remote ?? new LocalCoordinator(this.#createUndoLog(options))
+    this.#coordinator = remote ?? new LocalCoordinator(this.#createUndoLog(options), verifier)
     this.#reads = new LevelReads(handle, this.#coordinator)
     this.#batchOwner = {
       write: async (batch, keys, bytes) => {
         await throttle.admit(bytes)
-        if (verifier !== undefined) await verifier.inputsChecked()
         await this.#coordinator.write(keys, () => this.#write(() => batch._write({ sync: isTemporary !== true })))
       },
       release: (batch) => this.#reuse(batch),
@@ -198,7 +197,7 @@ export class LevelKvStore implements KvStore {
     if (verifier === undefined) return new LevelKvStore(await open(), options)
     let handle: LevelHandle | undefined
     try {
-      await verifier.tables.follow(async () => {
+      await verifier.follow(async () => {
         handle = await open()
       })
     } catch (error) {
@@ -267,15 +266,14 @@ export class LevelKvStore implements KvStore {
     const workers = [...this.#local.workerHandles]
     try {
       const before = await survivingKeys(this.#level, markers)
-      // LevelDB silently skips a corrupt or missing part of its log.
-      const verify = async (): Promise<void> => {
-        await beforeUse?.()
-        if (!isDeepStrictEqual(before, await survivingKeys(this.#level, markers)))
-          throw new DataStoreError('DAMAGED', "the engine's log has lost writes")
-      }
       await Promise.all(workers.map((worker) => worker.suspend()))
       await this.#handle.suspend()
-      await steps(() => this.#handle.resume(TABLE_OPTIONS[this.compression], verify))
+      await steps(() => this.#handle.openAgain(TABLE_OPTIONS[this.compression]))
+      await beforeUse?.()
+      // LevelDB silently skips a corrupt or missing part of its log.
+      if (!isDeepStrictEqual(before, await survivingKeys(this.#level, markers)))
+        throw new DataStoreError('DAMAGED', "the engine's log has lost writes")
+      this.#handle.admitUsers()
     } catch (error) {
       for (const handle of [this.#handle, ...workers]) handle.abandon()
       throw engineError(error, 'reopen the database')
@@ -399,6 +397,7 @@ export class LevelKvStore implements KvStore {
     const newestLog = async (): Promise<number> => (await logNumbers(this.#level.location)).at(-1) ?? 0
     let compaction: Promise<void> | undefined
     try {
+      await this.#verifier?.expectCompaction({ start, end })
       await this.#coordinator.write([], async () => {
         const before = await newestLog()
         compaction = this.#handle.use(() => this.#level.compactRange(start, end))
@@ -408,7 +407,6 @@ export class LevelKvStore implements KvStore {
       })
       await compaction
       // The links of the inputs keep their space in use.
-      await this.#verifier?.tables.refresh().catch(() => {})
       await this.#verifier?.inputsChecked()
     } catch (error) {
       throw engineError(error, action)

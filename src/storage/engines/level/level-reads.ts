@@ -60,17 +60,19 @@ export class LevelReads {
     const admitted = snapshot === undefined ? this.#handle.acquire() : undefined
     if (admitted !== undefined) await admitted
     const endRead = this.#coordinator.beginRead()
-    let values: (Uint8Array | undefined)[]
+    let values: (Uint8Array | undefined)[] | DataStoreError
     try {
       const wanted = keys as EngineKey[]
       values = await (snapshot === undefined ? this.#level.getMany(wanted) : this.#level.getMany(wanted, { snapshot }))
     } catch (error) {
-      throw engineError(error, 'read')
+      values = engineError(error, 'read')
     } finally {
       endRead()
       if (snapshot === undefined) this.#handle.release()
     }
+    // LevelDB reports a corrupt index as an I/O error, which would stop the store instead of a replica.
     if (check !== undefined) await check(keys)
+    if (values instanceof DataStoreError) throw values
     return values
   }
 
@@ -197,6 +199,7 @@ class LevelIterator implements EngineIterator {
   readonly #iterator: NativeIterator
   readonly #stop: StopSignal
   readonly #position: ScanPosition
+  readonly #range: EngineRange
   readonly #check: ReadCheck | undefined
   readonly #onClosed: (iterator: LevelIterator) => void
   #reading: Promise<EngineEntry[]> | undefined
@@ -215,6 +218,7 @@ class LevelIterator implements EngineIterator {
     this.#iterator = iterator
     this.#stop = stop
     this.#position = position
+    this.#range = position.remaining
     this.#remaining = limit
     this.#check = check
     this.#onClosed = onClosed
@@ -237,7 +241,10 @@ class LevelIterator implements EngineIterator {
       return await this.#reading
     } catch (error) {
       if (isError(error) && 'code' in error && error.code === 'LEVEL_ABORTED') return []
-      throw engineError(error, 'iterate')
+      const failure = engineError(error, 'iterate')
+      // As for a get. LevelDB reports a skipped block late, so it can be anywhere in the range.
+      if (failure.code === 'IO_ERROR') await this.#check?.([this.#range])
+      throw failure
     } finally {
       this.#reading = undefined
     }

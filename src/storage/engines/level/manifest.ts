@@ -6,7 +6,7 @@
  * number; 4 last sequence; 5 compaction pointer (level, key); 6 deleted file (level, number); 7 new file (level,
  * number, size, first key, last key). Strings are length-prefixed, and keys have an 8-byte internal suffix.
  */
-import { promises as fs } from 'node:fs'
+import { promises as fs, statSync } from 'node:fs'
 import path from 'node:path'
 import { DataStoreError } from '../../data-store.ts'
 import type { EngineKey } from '../../kv-store.ts'
@@ -46,6 +46,8 @@ export class Manifest {
   #takenSplitKeys = 0
   /** The offset read so far. */
   #end = 0
+  /** The length of the file at the last read, with a torn edit. */
+  readBytes = 0
 
   private constructor(file: string) {
     this.#path = file
@@ -66,6 +68,11 @@ export class Manifest {
     this.#end = 0
     // A repair has no batch sequence marker, so its loss from the write-ahead log would go unnoticed.
     this.#takenSplitKeys = 0
+  }
+
+  /** The current length of the file, which needs no disk access. Undefined if it is missing. */
+  fileBytes(): number | undefined {
+    return statSync(this.#path, { throwIfNoEntry: false })?.size
   }
 
   /** Reads new edits and returns the live tables by number. Rejects with DAMAGED. */
@@ -90,6 +97,7 @@ export class Manifest {
         }
         // The next edit is larger than the read size.
         if (end === this.#end) stepBytes *= 2
+        this.readBytes = this.#end + bytesRead
         this.#end = end
         if (isLast) return this.#tables
       }

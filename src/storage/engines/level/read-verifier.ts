@@ -7,9 +7,10 @@
  * 1. It appears in the MANIFEST, and gets a hard link (`table-set.ts`).
  * 2. After each read, the verifier checks the table's index, its filter and the data blocks that cover the keys. A get
  *    skips a block that the verified filter excludes. These checks are trusted for `TRUST_MS`, as a cache would be.
- * 3. A compaction copies it, unverified, into tables with valid checksums. The verifier then checks the whole input through
- *    its link. Until that ends, reads treat it as live, and writes wait, so that the links cannot fill the disk.
- * 4. If it is sound, the link is removed. Otherwise its range is fenced until the affected replicas have stopped.
+ * 3. A compaction copies it, unverified, into tables with valid checksums. The verifier then checks all inputs through their
+ *    links. One altered key can disorder the merge and drop or revive any key of these inputs, so reads of their whole
+ *    range wait for the result. So do writes, or the links could fill the disk.
+ * 4. If the table is sound, its link is removed. Otherwise that range is fenced until the affected replicas have stopped.
  *
  * Invariant: a read rejects with DAMAGED if a block of its keys was corrupt `TRUST_MS` earlier, even if that block has
  * since been compacted or excised.
@@ -17,25 +18,30 @@
  * A compaction is not verified if its input has no link: the file system has none, the MANIFEST is unreadable, or the
  * table was created and compacted while the event loop was blocked.
  *
- * Verifying inputs before their compaction would lose less data, but LevelDB announces no compaction.
+ * Verifying inputs before their compaction would lose less data, but leaves a gap between the check and the copy, and LevelDB
+ * announces no compaction. Only a nearly full disk requires it (`early-checks.ts`).
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Clock, isError } from '../../../base/index.ts'
 import { DataStoreError } from '../../data-store.ts'
 import type { EngineKey, EngineRange } from '../../kv-store.ts'
+import { engineError } from '../engine-error.ts'
 import { SerialQueues } from '../serial-queues.ts'
+import { LEVEL_0_TABLES_MAX } from './compaction-space.ts'
+import { EarlyChecks } from './early-checks.ts'
 import { type LiveTable, nameOf } from './manifest.ts'
+import { OpenTables } from './open-tables.ts'
 import { rangeBetween } from './stored-keys.ts'
 import { type CheckOptions, checkTable, type Defect, URGENT_STEP_BYTES } from './table-check.ts'
-import { BlockingReads } from './table-file.ts'
 import { filterHash, mayContain } from './table-filter.ts'
-import { compactedExtent, whole } from './table-findings.ts'
+import { whole } from './table-findings.ts'
 import type { TableIndex } from './table-index.ts'
-import { overlapsSpan, type Span, type TableEvents, TableSet } from './table-set.ts'
+import { type Span, type TableEvents, TableSet } from './table-set.ts'
 
 /** `docs/guarantees.md` states it. */
 export const TRUST_MS = 5_000
-const CONCURRENT_CHECKS = 4
+/** Most short checks find their blocks in the page cache, and each needs a turn of the event loop. */
+const CONCURRENT_CHECKS = { short: 32, long: 4 }
 const BLOCKS_PER_SHORT_READ = 4
 /** With short keys, enough for about 100 GB of tables, or 10 GB with Snappy. Beyond that, a read may load an index again. */
 const CACHE_BYTES = 128 * 1024 * 1024
@@ -48,8 +54,11 @@ export type ReadCheck = (read: readonly (EngineKey | EngineRange)[]) => Promise<
 export interface VerifierEvents extends Omit<TableEvents, 'compacted'> {
   /** A read has met a defect in a live table. */
   suspect(table: LiveTable): void
-  /** A compaction has copied corrupt data, which may now be anywhere between the keys of `extent`. */
-  corruptInput(extent: LiveTable): Promise<void>
+  /**
+   * A compaction has copied corrupt data, which may now affect any key in `range`. Resolves when that is contained, with
+   * whether the link is no longer needed as evidence.
+   */
+  corruptInput(table: LiveTable, defects: readonly Defect[], range: EngineRange): Promise<boolean>
 }
 
 /** For an engine that nothing repairs. */
@@ -75,6 +84,13 @@ interface Verified {
   readonly blocks: Uint8Array
 }
 
+interface Compaction {
+  /** The keys of all its inputs. */
+  readonly range: EngineRange
+  /** Never rejects. */
+  readonly checked: Promise<unknown>
+}
+
 interface Fence {
   readonly range: EngineRange
   /** Its position in the order in which fences were lifted. Reads that start later ignore it. */
@@ -85,13 +101,14 @@ export class ReadVerifier {
   readonly tables: TableSet
   readonly #clock: Clock
   readonly #events: VerifierEvents
-  readonly #blocking: BlockingReads
-  readonly #readQueues = new SerialQueues(CONCURRENT_CHECKS)
-  readonly #inputQueues = new SerialQueues(CONCURRENT_CHECKS)
+  readonly #early: EarlyChecks
+  readonly #files = new OpenTables()
+  readonly #shortChecks = new SerialQueues(CONCURRENT_CHECKS.short)
+  readonly #longChecks = new SerialQueues(CONCURRENT_CHECKS.long)
+  readonly #inputChecks = new SerialQueues(CONCURRENT_CHECKS.long)
   /** By table number, oldest first. An expired entry saves parsing the index again. */
   readonly #verified = new Map<number, Verified>()
-  /** The inputs of compactions, and their running checks. */
-  readonly #inputs = new Map<LiveTable, Promise<void>>()
+  readonly #compactions = new Set<Compaction>()
   readonly #fences: Fence[] = []
   #cachedBytes = 0
   #lifted = 0
@@ -101,8 +118,31 @@ export class ReadVerifier {
   constructor(directory: string, clock: Clock, events = IGNORED) {
     this.#clock = clock
     this.#events = events
-    this.#blocking = new BlockingReads(clock)
-    this.tables = new TableSet(directory, clock, { ...events, compacted: (tables) => this.#checkInputs(tables) })
+    this.tables = new TableSet(directory, {
+      truncated: events.truncated,
+      compacted: (tables) => this.#checkInputs(tables),
+      changed: (numbers, manifest) => {
+        const merge = numbers.size > 0 && !this.#early.isRunning ? this.tables.topLevels(LEVEL_0_TABLES_MAX) : []
+        if (merge.length > 0) void this.#early.expect(merge)
+        events.changed(numbers, manifest)
+      },
+    })
+    this.#early = new EarlyChecks(this.tables, clock, TRUST_MS)
+  }
+
+  /** Runs `open` for the closed engine, which adds its log to level 0 and may merge that at once. */
+  follow(open: () => Promise<void>): Promise<void> {
+    return this.tables.follow(async () => {
+      await this.#early.expect(this.tables.topLevels(LEVEL_0_TABLES_MAX - 1))
+      await open()
+    })
+  }
+
+  /** Call it before requesting the compaction of a range. */
+  async expectCompaction(range: EngineRange): Promise<void> {
+    const inputs: LiveTable[] = []
+    this.tables.overlapping(dependencyOf(range), (table) => inputs.push(table))
+    await this.#early.expect(inputs)
   }
 
   /** Returns a verifier for a temporary database, whose defects fail its reads for good. */
@@ -130,49 +170,42 @@ export class ReadVerifier {
     if (verified === undefined) return
     this.#verified.delete(number)
     this.#cachedBytes -= memoryBytesOf(verified)
-    this.#blocking.close(verified.file)
+    void this.#files.close(verified.file)
   }
 
   /** Resolves when the inputs of the known compactions have been checked. It never rejects. */
   async inputsChecked(): Promise<void> {
-    await this.tables.ensureFresh()?.catch(() => {})
-    await Promise.all(this.#inputs.values())
+    await this.tables.catchUp()?.catch(() => {})
+    for (const { checked } of [...this.#compactions]) await checked
   }
 
   /** The engine must be closed. Only the links of corrupt inputs remain, for the next start. */
   async close(): Promise<void> {
     this.#isClosed = true
-    this.#blocking.closeAll()
+    await Promise.all([...this.#verified.values()].map(({ file }) => this.#files.close(file)))
+    await this.#early.close()
     await this.tables.stop()
-    await Promise.all(this.#inputs.values())
+    for (const { checked } of [...this.#compactions]) await checked
     await this.tables.links.remove([...this.tables.live.values()])
     await this.tables.links.removeFolder()
   }
 
   async #verify(read: readonly (EngineKey | EngineRange)[], startedAt: number): Promise<void> {
-    await whenDescriptorsAllow(() => this.tables.ensureFresh())
+    await whenDescriptorsAllow(() => this.tables.catchUp())
     const touched = new Map<LiveTable, Dependency[]>()
     const touch = (table: LiveTable, dependency: Dependency): void => {
       const dependencies = touched.get(table)
       if (dependencies === undefined) touched.set(table, [dependency])
       else dependencies.push(dependency)
     }
-    for (const each of read) {
-      const dependency = dependencyOf(each)
-      this.tables.overlapping(dependency, touch)
-      // A compaction ignores filters, so it also copies a key that corruption has created.
-      for (const input of this.#inputs.keys())
-        if (overlapsSpan(input, dependency)) touch(input, { ...dependency, keyHash: undefined })
-    }
-    const checks: Promise<void>[] = []
+    for (const each of read) this.tables.overlapping(dependencyOf(each), touch)
+    const checks: Promise<unknown>[] = []
+    for (const { range, checked } of this.#compactions)
+      if (read.some((each) => meets(each, range))) checks.push(checked)
     for (const [table, dependencies] of touched) {
       const verified = this.#trusted(table)
-      if (verified === undefined) {
-        checks.push(this.#checkTable(table, dependencies))
-        continue
-      }
-      const blocks = this.#checkAtOnce(verified, unverifiedBlocks(verified, dependencies), dependencies.length)
-      if (blocks.length > 0) checks.push(this.#checkBlocks(table, verified, blocks))
+      if (verified === undefined) checks.push(this.#checkTable(table, dependencies))
+      else checks.push(...this.#checkBlocks(table, verified, dependencies))
     }
     if (checks.length > 0) await Promise.all(checks)
     if (this.#failure !== undefined) throw this.#failure
@@ -187,23 +220,12 @@ export class ReadVerifier {
     return verified !== undefined && this.#clock.nowMs() - verified.sinceMs < TRUST_MS ? verified : undefined
   }
 
-  /** Checks the blocks of gets and short scans without a promise. Returns those that are left. */
-  #checkAtOnce({ file, index, blocks: flags }: Verified, blocks: number[], reads: number): number[] {
-    if (blocks.length === 0 || blocks.length > BLOCKS_PER_SHORT_READ * reads || this.#isClosed) return blocks
-    for (const [i, block] of blocks.entries()) {
-      const offset = index.offsetOf(block)
-      if (!this.#blocking.isSound(file, offset, index.offsetOf(block + 1) - offset)) return blocks.slice(i)
-      flags[block] = 1
-    }
-    return []
-  }
-
   async #checkTable(table: LiveTable, dependencies: readonly Dependency[]): Promise<void> {
-    const verified = await this.#readQueues.run(
+    const verified = await this.#shortChecks.run(
       async () => this.#trusted(table) ?? this.#checkIndex(table),
       table.number,
     )
-    if (verified !== undefined) await this.#checkBlocks(table, verified, unverifiedBlocks(verified, dependencies))
+    if (verified !== undefined) await Promise.all(this.#checkBlocks(table, verified, dependencies))
   }
 
   /** Verifies the index and the filter. Returns undefined if the file is gone. */
@@ -224,7 +246,7 @@ export class ReadVerifier {
     if (!exists || index === undefined) return undefined
     const verified = { sinceMs, file: this.tables.fileOf(table), index, filter, blocks: new Uint8Array(index.length) }
     this.forget(table)
-    if (!this.tables.live.has(table.number) && !this.#inputs.has(table)) return verified
+    if (!this.tables.live.has(table.number)) return verified
     this.#verified.set(table.number, verified)
     this.#cachedBytes += memoryBytesOf(verified)
     for (const number of this.#verified.keys()) {
@@ -234,8 +256,25 @@ export class ReadVerifier {
     return verified
   }
 
-  /** Gives up its queue after each step, so that gets do not wait for the check of a long range. */
-  async #checkBlocks(table: LiveTable, { index, blocks: flags }: Verified, blocks: readonly number[]): Promise<void> {
+  #checkBlocks(table: LiveTable, verified: Verified, dependencies: readonly Dependency[]): Promise<void>[] {
+    const blocks = unverifiedBlocks(verified, dependencies)
+    if (blocks.length > BLOCKS_PER_SHORT_READ * dependencies.length)
+      return [this.#checkInSteps(table, verified, blocks)]
+    return blocks.map((block) => this.#shortChecks.run(() => this.#checkBlock(table, verified, block)))
+  }
+
+  async #checkBlock(table: LiveTable, verified: Verified, block: number): Promise<void> {
+    const { file, index, blocks: flags } = verified
+    if (flags[block] === 1) return
+    const offset = index.offsetOf(block)
+    // Only the files of cached entries are ever closed.
+    const isCached = !this.#isClosed && this.#verified.get(table.number) === verified
+    if (isCached && (await this.#files.isSound(file, offset, index.offsetOf(block + 1) - offset))) flags[block] = 1
+    else if (await this.#check(table, { index, select: () => [index.entry(block)] })) flags[block] = 1
+  }
+
+  /** Gives up its queue after each step, so that the check of a long range does not hold up the others. */
+  async #checkInSteps(table: LiveTable, { index, blocks: flags }: Verified, blocks: readonly number[]): Promise<void> {
     for (let next = 0; next < blocks.length; ) {
       const step: number[] = []
       for (let bytes = 0; next < blocks.length && bytes < URGENT_STEP_BYTES; next++) {
@@ -244,12 +283,12 @@ export class ReadVerifier {
         bytes += index.offsetOf(block + 1) - index.offsetOf(block)
       }
       const select = () => step.map((block) => index.entry(block))
-      if (!(await this.#readQueues.run(() => this.#check(table, { index, select }), table.number))) return
+      if (!(await this.#longChecks.run(() => this.#check(table, { index, select })))) return
       for (const block of step) flags[block] = 1
     }
   }
 
-  /** Rejects with DAMAGED at a defect. Returns false if the table has been compacted, and its file is gone. */
+  /** Rejects with DAMAGED at a defect. Returns false if the file is gone, because its compaction has been checked. */
   async #check(table: LiveTable, options: CheckOptions): Promise<boolean> {
     const { tables } = this
     const defects =
@@ -269,34 +308,38 @@ export class ReadVerifier {
   }
 
   #defectsIn(file: string, table: LiveTable, options: CheckOptions): Promise<readonly Defect[] | undefined> {
-    const urgent = { ...options, stepBytes: URGENT_STEP_BYTES, blocking: this.#blocking }
-    return whenDescriptorsAllow(() => checkTable(file, table, urgent))
+    return whenDescriptorsAllow(() => checkTable(file, table, { ...options, stepBytes: URGENT_STEP_BYTES }))
   }
 
   #checkInputs(inputs: readonly LiveTable[]): void {
-    for (const table of inputs) {
-      // Its link can then free the space, and does so off the event loop.
+    const keys = inputs.flatMap(({ firstKey, lastKey }) => [firstKey, lastKey]).sort(Buffer.compare)
+    const range = rangeBetween(keys[0], keys.at(-1) as Uint8Array)
+    const checks = inputs.map(async (table) => {
       this.forget(table)
-      const check = async (): Promise<void> => {
-        await this.#checkInput(table, inputs).catch((error: unknown) => {
-          if (!(error instanceof DataStoreError)) throw error
-          // The output cannot be trusted. The link remains for the next start.
-          this.#failure ??= error
-        })
-        this.#inputs.delete(table)
-        this.forget(table)
+      try {
+        await this.#inputChecks.run(() => this.#checkInput(table, range))
+      } catch (error) {
+        // The output cannot be trusted. The link remains for the next start.
+        this.#failure ??= engineError(error, 'verify a compaction')
       }
-      this.#inputs.set(table, this.#inputQueues.run(check))
+    })
+    const compaction: Compaction = {
+      range,
+      checked: Promise.all(checks).then(() => this.#compactions.delete(compaction)),
     }
+    this.#compactions.add(compaction)
   }
 
-  async #checkInput(table: LiveTable, inputs: readonly LiveTable[]): Promise<void> {
+  async #checkInput(table: LiveTable, range: EngineRange): Promise<void> {
     const { links } = this.tables
+    // A compaction does not use filters.
     const defects = await this.#defectsIn(links.fileOf(table), table, { skipsFilter: true })
     if (defects === undefined || defects.length === 0) return await links.remove([table])
-    const extent = compactedExtent(table, defects, inputs)
-    const contained = this.#events.corruptInput(extent).then(() => links.remove([table]))
-    this.fence(rangeBetween(extent.firstKey, extent.lastKey), contained).catch((error: unknown) => {
+    const contained = this.#events.corruptInput(table, defects, range)
+    this.fence(
+      range,
+      contained.then((isSpent) => links.remove(isSpent ? [table] : [])),
+    ).catch((error: unknown) => {
       // The store is closing, so the fence and the link remain.
       if (!(error instanceof DataStoreError)) throw error
     })

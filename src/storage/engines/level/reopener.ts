@@ -99,7 +99,7 @@ export class Reopener {
           if (loss !== undefined) throw new DataStoreError('IO_ERROR', loss.message, { cause: loss })
           await whileClosed()
           this.#excisions = scrubber.excisions
-          await scrubber.verifier.tables.follow(async () => {
+          await scrubber.verifier.follow(async () => {
             await open()
             // LevelDB does not sync the new CURRENT.
             await syncDirectoryAsync(directory)

@@ -8,6 +8,7 @@
  */
 import { promises as fs } from 'node:fs'
 import path from 'node:path'
+import { EMPTY_BYTES } from '../../../base/index.ts'
 import { DataStoreError } from '../../data-store.ts'
 import type { CorruptionRecord } from '../../integrity/corruption-record.ts'
 import { DATA_RANGE, hasOwnKeys } from '../../layout.ts'
@@ -42,6 +43,9 @@ export async function checkAtStartup(options: StartupCheckOptions): Promise<void
   for (const orphan of await links.orphans(tables)) {
     const reading = { pace, stepBytes: URGENT_STEP_BYTES, skipsFilter: true }
     const defects = await checkTable(links.fileOf(orphan), orphan, reading)
+    // Its first key is unknown, so its first block may have held state records.
+    if (defects?.some((defect) => describe({ ...orphan, firstKey: EMPTY_BYTES }, defect).isOwn))
+      throw new DataStoreError('DAMAGED', describe(orphan, COMPACTED).reason)
     if (defects?.length !== 0) record(options, orphan, [COMPACTED])
   }
   await links.clear()

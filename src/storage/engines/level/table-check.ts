@@ -2,6 +2,8 @@
  * Verifies the checksums of a LevelDB table with paced file reads. LevelDB does not verify them as configured, and
  * reports a key in a corrupt block as absent. Tables are immutable, so this can run beside the engine.
  */
+import { promises as fs } from 'node:fs'
+import type { FileHandle } from 'node:fs/promises'
 import { engineError } from '../engine-error.ts'
 import {
   type BlockHandle,
@@ -14,7 +16,6 @@ import {
   visitEntries,
 } from './block.ts'
 import type { LiveTable } from './manifest.ts'
-import { type BlockingReads, TableFile } from './table-file.ts'
 import { type IndexEntry, TableIndex } from './table-index.ts'
 
 export type Defect =
@@ -47,8 +48,6 @@ export interface CheckOptions {
   readonly skipsFilter?: boolean
   /** Receives the filter block, if it is sound. */
   readonly onFilter?: (content: Buffer) => void
-  /** Lets short reads block the event loop. */
-  readonly blocking?: BlockingReads
   /** Overrides the read size, for a check that a caller waits for. */
   readonly stepBytes?: number
 }
@@ -64,15 +63,15 @@ export async function checkTable(
   table: LiveTable,
   options: CheckOptions,
 ): Promise<readonly Defect[] | undefined> {
-  let file: TableFile
+  let file: FileHandle
   try {
-    file = await TableFile.open(path, options.blocking)
+    file = await fs.open(path, 'r')
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
     throw engineError(error, 'open a table')
   }
   try {
-    const size = options.index === undefined ? await file.size() : table.bytes
+    const { size } = await file.stat()
     if (size !== table.bytes) return [unusable(`has ${size} bytes instead of ${table.bytes}`)]
     return await new TableCheck(file, size, options).run()
   } catch (error) {
@@ -95,12 +94,12 @@ async function visited(visit: VisitBlock, bytes: Buffer, at: number, handle: Blo
 }
 
 class TableCheck {
-  readonly #file: TableFile
+  readonly #file: FileHandle
   readonly #fileBytes: number
   readonly #options: CheckOptions
   readonly #defects: Defect[] = []
 
-  constructor(file: TableFile, fileBytes: number, options: CheckOptions) {
+  constructor(file: FileHandle, fileBytes: number, options: CheckOptions) {
     this.#file = file
     this.#fileBytes = fileBytes
     this.#options = options
@@ -178,6 +177,9 @@ class TableCheck {
 
   async #read(offset: number, length: number): Promise<Buffer> {
     await this.#options.pace?.(length)
-    return await this.#file.read(offset, length)
+    const bytes = Buffer.allocUnsafeSlow(length)
+    const { bytesRead } = await this.#file.read(bytes, 0, length, offset)
+    // Pad a file that was truncated meanwhile, so that it fails its checksum.
+    return bytesRead === length ? bytes : bytes.fill(0, bytesRead)
   }
 }

@@ -4,7 +4,7 @@ import type { Loss } from '../../integrity/scrubber.ts'
 import type { EngineRange } from '../../kv-store.ts'
 import { hasOwnKeys, userPart } from '../../layout.ts'
 import { type LiveTable, nameOf } from './manifest.ts'
-import { compareKeys, rangeBetween } from './stored-keys.ts'
+import { rangeBetween } from './stored-keys.ts'
 import type { Defect } from './table-check.ts'
 
 /** A table with more flaws is discarded entirely. */
@@ -12,18 +12,6 @@ const DEFECTS_MAX = 32
 
 /** The corruption may now be anywhere in the table's key range. */
 export const COMPACTED: Defect = whole('was corrupt when it was compacted')
-
-/**
- * Returns the table with the key range that its compaction may have corrupted. LevelDB aborts rather than write keys out of
- * order, so an altered key stays within its table, unless it is at either end. It can then replace any key of `inputs`.
- */
-export function compactedExtent(table: LiveTable, defects: readonly Defect[], inputs: readonly LiveTable[]): LiveTable {
-  const isInterior = (defect: Defect): boolean =>
-    defect.kind === 'block' && defect.after !== undefined && compareKeys(defect.upTo, table.lastKey) < 0
-  if (defects.every(isInterior)) return table
-  const keys = inputs.flatMap(({ firstKey, lastKey }) => [firstKey, lastKey]).sort(Buffer.compare)
-  return { ...table, firstKey: keys[0] as Uint8Array, lastKey: keys.at(-1) as Uint8Array }
-}
 
 export function whole(reason: string): Defect {
   return { kind: 'table', reason }

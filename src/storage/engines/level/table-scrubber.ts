@@ -118,9 +118,12 @@ export class TableScrubber implements Scrubber {
       changed: (numbers, manifest) => this.#onChanged(numbers, manifest),
       truncated: suspect,
       suspect,
-      corruptInput: async (extent) => {
+      corruptInput: async (table, defects, range) => {
         const hooks = this.#hooks ?? (await new Promise<ScrubberHooks>((resolve) => this.#unreported.push(resolve)))
-        await this.#containCompacted(extent, hooks)
+        // The state records may now be outdated. The link makes the next start set the engine aside.
+        const isOwn = defects.some((defect) => describe(table, defect).isOwn)
+        await this.#containCompacted(table, range, isOwn, hooks)
+        return !isOwn
       },
     })
   }
@@ -136,9 +139,7 @@ export class TableScrubber implements Scrubber {
       if (!isDamage(error)) throw error
       // The running engine does not need the MANIFEST, but the next open does.
       this.#findings++
-      hooks.found(
-        `${error.message}: the data engine will not open again, and what is here will have to come from other stores`,
-      )
+      hooks.found(withLostEngine(error.message))
     })
     this.#track(walk)
   }
@@ -262,16 +263,18 @@ export class TableScrubber implements Scrubber {
 
   /** The verifier finds it too, unless the table has no link. */
   #foundCompacted(table: LiveTable, hooks: ScrubberHooks): void {
-    this.#track(this.#verifier.fence(describe(table, COMPACTED).keys, this.#containCompacted(table, hooks)))
+    const { keys } = describe(table, COMPACTED)
+    this.#track(this.#verifier.fence(keys, this.#containCompacted(table, keys, false, hooks)))
   }
 
-  async #containCompacted(extent: LiveTable, hooks: ScrubberHooks): Promise<void> {
+  async #containCompacted(table: LiveTable, keys: EngineRange, isOwn: boolean, hooks: ScrubberHooks): Promise<void> {
     if (this.#stopped) throw new DataStoreError('CLOSED', 'the data store is closing')
-    const { reason, loss } = describe(extent, COMPACTED)
+    const { reason } = describe(table, COMPACTED)
+    const range = userPart(keys)
     this.#findings++
-    hooks.found(reason)
-    if (loss === undefined) return
-    const settled = hooks.settle(loss)
+    hooks.found(isOwn ? withLostEngine(reason) : reason)
+    if (range === undefined) return
+    const settled = hooks.settle({ range, reason })
     this.#track(settled)
     await settled
   }
@@ -289,11 +292,7 @@ export class TableScrubber implements Scrubber {
     for (const defect of defects) {
       const { isOwn, reason, keys, loss } = describe(table, defect)
       this.#findings++
-      hooks.found(
-        isOwn
-          ? `${reason}: the data engine will not open again, and what is here will have to come from other stores`
-          : reason,
-      )
+      hooks.found(isOwn ? withLostEngine(reason) : reason)
       const settled = loss === undefined ? Promise.resolve() : hooks.settle(loss)
       const repaired = isOwn
         ? settled
@@ -359,6 +358,10 @@ export async function hasEngine(directory: string): Promise<boolean> {
     throw engineError(error, 'list the files of the engine')
   })
   return names.some((name) => name === 'CURRENT' || /^[0-9]+\.(ldb|log)$/.test(name))
+}
+
+function withLostEngine(reason: string): string {
+  return `${reason}: the data engine will not open again, and what is here will have to come from other stores`
 }
 
 function isDamage(error: unknown): error is DataStoreError {

@@ -4,14 +4,11 @@
  */
 import { existsSync, type FSWatcher, statSync, truncateSync, watch } from 'node:fs'
 import path from 'node:path'
-import { type Clock, partitionPoint, SerialQueue } from '../../../base/index.ts'
+import { partitionPoint, SerialQueue } from '../../../base/index.ts'
 import { DataStoreError } from '../../data-store.ts'
 import { LEVELS, type LiveTable, Manifest, nameOf } from './manifest.ts'
 import { compareKeys } from './stored-keys.ts'
 import { TableLinks } from './table-links.ts'
-
-/** How old the list may be when a read relies on it. A table that it lacks is younger than that. */
-const FRESH_MS = 2_000
 
 /** `[start, end)` in the bytes stored on disk. */
 export interface Span {
@@ -22,7 +19,7 @@ export interface Span {
 export interface TableEvents {
   /** These tables have been added, moved or deleted. */
   changed(numbers: ReadonlySet<number>, manifest: Manifest): void
-  /** Compactions have replaced these tables. */
+  /** One or several compactions have replaced these tables. */
   compacted(tables: readonly LiveTable[]): void
   /** The file has been truncated, and padded to its length again. */
   truncated(table: LiveTable): void
@@ -30,8 +27,7 @@ export interface TableEvents {
 
 export class TableSet {
   readonly links: TableLinks
-  readonly #directory: string
-  readonly #clock: Clock
+  readonly directory: string
   readonly #events: TableEvents
   readonly #live = new Map<number, LiveTable>()
   /** In key order. Only the tables of level 0 overlap. */
@@ -40,14 +36,14 @@ export class TableSet {
   #manifest: Manifest | undefined
   /** A refresh that has not started, and that further callers can share. */
   #queued: Promise<void> | undefined
-  #refreshedMs = Number.NEGATIVE_INFINITY
+  /** The length of the MANIFEST that the list reflects. */
+  #appliedBytes = -1
   #watcher: FSWatcher | undefined
   #isAbandoned = false
 
-  constructor(directory: string, clock: Clock, events: TableEvents) {
+  constructor(directory: string, events: TableEvents) {
     this.links = new TableLinks(directory)
-    this.#directory = directory
-    this.#clock = clock
+    this.directory = directory
     this.#events = events
   }
 
@@ -65,7 +61,7 @@ export class TableSet {
   }
 
   fileOf(table: LiveTable): string {
-    return path.join(this.#directory, nameOf(table))
+    return path.join(this.directory, nameOf(table))
   }
 
   /** Reads the new edits. Rejects with DAMAGED if the MANIFEST is corrupt or missing. */
@@ -77,23 +73,50 @@ export class TableSet {
     return this.#queued
   }
 
-  /** Returns undefined if the list is recent enough. The scrubber reports a corrupt MANIFEST. */
-  ensureFresh(): Promise<void> | undefined {
-    if (this.#isAbandoned || this.#clock.nowMs() - this.#refreshedMs < FRESH_MS) return undefined
+  /**
+   * Returns undefined if the list is current. LevelDB appends an edit before any read can see its tables. The scrubber
+   * reports a corrupt MANIFEST.
+   */
+  catchUp(): Promise<void> | undefined {
+    if (this.#isAbandoned || this.#isCurrent()) return undefined
     return this.refresh().catch((error: unknown) => {
       if (!this.#isAbandoned) throw error
     })
   }
 
-  /** Runs `open` for the closed engine, which replaces its MANIFEST and may compact at once. */
+  #isCurrent(): boolean {
+    try {
+      return this.#manifest?.fileBytes() === this.#appliedBytes
+    } catch {
+      // The refresh classifies the error.
+      return false
+    }
+  }
+
+  /**
+   * Runs `open` for the closed engine, which replaces its MANIFEST. The list is current when `open` starts, and no table is
+   * linked until it ends.
+   */
   follow(open: () => Promise<void>): Promise<void> {
     return this.#reads.run(async () => {
-      if (existsSync(path.join(this.#directory, 'CURRENT'))) await this.#readEdits()
+      if (existsSync(path.join(this.directory, 'CURRENT'))) await this.#readEdits()
+      this.#appliedBytes = -1
       await open()
       await this.#manifest?.follow()
       this.#watcher ??= this.#watch()
       await this.#readEdits()
     })
+  }
+
+  /** Restores the link of a table, unless it has been compacted. */
+  async relink(table: LiveTable): Promise<void> {
+    await this.#reads.run(() => this.links.add(this.#live.has(table.number) && !this.#isAbandoned ? [table] : []))
+  }
+
+  /** The tables of levels 0 and 1, if level 0 has at least `count`. */
+  topLevels(count: number): LiveTable[] {
+    const [first = [], second = []] = this.#levels
+    return first.length < count ? [] : [...first, ...second]
   }
 
   /** Calls `visit` for each table that may have keys in the span. */
@@ -115,11 +138,10 @@ export class TableSet {
   }
 
   async #readEdits(): Promise<void> {
-    const startedMs = this.#clock.nowMs()
     try {
-      this.#manifest ??= await Manifest.find(this.#directory)
+      this.#manifest ??= await Manifest.find(this.directory)
       await this.#apply(await this.#manifest.readOn(), this.#manifest)
-      this.#refreshedMs = startedMs
+      this.#appliedBytes = this.#manifest.readBytes
     } catch (error) {
       if (!(error instanceof DataStoreError) || error.code !== 'DAMAGED' || this.#isAbandoned) throw error
       this.#isAbandoned = true
@@ -136,7 +158,6 @@ export class TableSet {
       const table = tables.get(number)
       if (table !== undefined && !this.#live.has(number)) added.push(table)
     }
-    await this.links.add(added)
     const compacted: LiveTable[] = []
     for (const number of changed) {
       const before = this.#live.get(number)
@@ -154,6 +175,8 @@ export class TableSet {
       this.#live.set(number, table)
     }
     if (compacted.length > 0) this.#events.compacted(compacted)
+    // After the event, because the inputs hold their space until they have been checked.
+    await this.links.add(added)
     this.#events.changed(changed, manifest)
   }
 
@@ -164,7 +187,7 @@ export class TableSet {
   /** Also restores the length of a truncated table at once, because reading a mapped file past its end kills the process. */
   #watch(): FSWatcher | undefined {
     try {
-      const watcher = watch(this.#directory, { persistent: false }, (_, name) => {
+      const watcher = watch(this.directory, { persistent: false }, (_, name) => {
         if (name?.startsWith('MANIFEST') === true) this.refresh().catch(ignoreStorageError)
         const table = this.#live.get(Number.parseInt(name ?? '', 10))
         if (table === undefined || name !== nameOf(table)) return
@@ -179,10 +202,6 @@ export class TableSet {
       return undefined
     }
   }
-}
-
-export function overlapsSpan(table: LiveTable, { start, end }: Span): boolean {
-  return startsBefore(table, end) && !endsBefore(table, start)
 }
 
 function startsBefore(table: LiveTable, key: Uint8Array): boolean {

@@ -1,6 +1,7 @@
 /** The cost of verifying reads, and the table index and filter that it depends on. */
 import assert from 'node:assert/strict'
-import syncFs, { promises as fs } from 'node:fs'
+import { existsSync, promises as fs } from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
 import path from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { ClassicLevel } from 'classic-level'
@@ -8,10 +9,10 @@ import { crc32c } from '../../../../src/storage/engines/level/crc32c.ts'
 import { Manifest, nameOf } from '../../../../src/storage/engines/level/manifest.ts'
 import { ReadVerifier, TRUST_MS } from '../../../../src/storage/engines/level/read-verifier.ts'
 import { checkTable } from '../../../../src/storage/engines/level/table-check.ts'
-import { BlockingReads, TableFile } from '../../../../src/storage/engines/level/table-file.ts'
 import { filterHash, mayContain } from '../../../../src/storage/engines/level/table-filter.ts'
 import type { TableIndex } from '../../../../src/storage/engines/level/table-index.ts'
 import { testClock } from '../../../support/clocks/real-clock.ts'
+import { fileHandlePrototype, flipBit } from '../../../support/storage/compression.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 
 /** As many as a full table has. */
@@ -81,10 +82,10 @@ async function verifierOf(t: TestContext, directory: string, clock = { ...testCl
 }
 
 test('a check is trusted for some seconds, and a get reads no block that the filter excludes', async (t) => {
-  const { directory } = await writeTable()
+  const { directory, file } = await writeTable()
   let nowMs = 0
   const verify = await verifierOf(t, directory, { ...testClock, nowMs: () => nowMs })
-  const read = t.mock.method(syncFs, 'readSync')
+  const read = t.mock.method(await fileHandlePrototype(file), 'read')
   const readsOf = async (key: string): Promise<number> => {
     read.mock.resetCalls()
     await verify([key])
@@ -113,29 +114,41 @@ test('a get passes the check of a long range, which still finds a defect in its 
 test('a check waits for a free file descriptor', async (t) => {
   const { directory } = await writeTable()
   const verify = await verifierOf(t, directory)
-  const open = t.mock.method(TableFile, 'open')
+  const open = t.mock.method(fs, 'open')
   open.mock.mockImplementationOnce(() => Promise.reject(Object.assign(new Error('too many'), { code: 'EMFILE' })))
   await verify([keyOf(7)])
   assert.equal(open.mock.callCount(), 3)
 })
 
-test('reads leave the event loop for a while after a slow one', async (t) => {
-  const { file } = await writeTable()
-  let nowMs = 0
-  const table = await TableFile.open(file, new BlockingReads({ ...testClock, nowMs: () => nowMs }))
-  t.after(() => table.close())
-  const { readSync } = syncFs
-  const slowRead = t.mock.method(syncFs, 'readSync', (...call: Parameters<typeof readSync>) => {
-    nowMs += 10
-    return readSync(...call)
-  })
-  const counts: number[] = []
-  for (const idleMs of [0, 0, 30, 30]) {
-    nowMs += idleMs
-    assert.ok((await table.read(0, 100)).includes(keyOf(0)))
-    counts.push(slowRead.mock.callCount())
-  }
-  assert.deepEqual(counts, [1, 1, 1, 2])
+test('a table that was checked early regains its link if it is not compacted', async (t) => {
+  const { directory, table } = await writeTable()
+  const { statfs } = fs
+  t.mock.method(fs, 'statfs', async (folder: string) => ({ ...(await statfs(folder)), bavail: 1 }))
+  syncBuiltinESMExports()
+  const timers: (() => void)[] = []
+  const after = (_delayMs: number, run: () => void) => ({ cancel: () => {}, at: timers.push(run) })
+  const verifier = new ReadVerifier(directory, { ...testClock, after })
+  t.after(() => verifier.close())
+  await verifier.tables.refresh()
+  await verifier.expectCompaction({ start: '', end: '~' })
+  t.mock.restoreAll()
+  syncBuiltinESMExports()
+  assert.equal(existsSync(verifier.tables.links.fileOf(table)), false)
+  for (const run of timers) run()
+  await verifier.tables.refresh()
+  assert.equal(existsSync(verifier.tables.links.fileOf(table)), true)
+})
+
+test('a read meets the tables that a compaction has just replaced, without a watcher', async (t) => {
+  const { directory, file } = await writeTable()
+  const db = new ClassicLevel(directory, { compression: false })
+  await db.open()
+  const verify = await verifierOf(t, directory)
+  flipBit(file, (await fs.readFile(file)).lastIndexOf('vvvvvvvv'))
+  await db.put(keyOf(7), 'new')
+  await db.compactRange('\0', '~')
+  await db.close()
+  await assert.rejects(verify([keyOf(7)]), { code: 'DAMAGED' })
 })
 
 test('the manifest reports each added or deleted table once', async () => {
