@@ -14,6 +14,8 @@ import {
   checkTransactions,
   checkTtls,
   type History,
+  type ScanPage,
+  type StaleRead,
   type TtlStep,
   type Verdict,
   worstOf,
@@ -235,9 +237,10 @@ function withoutTime(world: World): string[] {
 
 function withShortfalls(world: World): TtlStep[] {
   return world.recorder.ttlSteps.map((step) => {
-    const { action, calledMs, returnedMs } = step
+    const { key, action, calledMs, returnedMs } = step
     if (!('ttlMs' in action) || action.ttlMs === undefined) return step
-    return { ...step, action: { ...action, ttlMs: action.ttlMs - world.ttlShortfallMs(calledMs, returnedMs) } }
+    const ttlMs = action.ttlMs - world.freezes.ttlShortfallMs(calledMs, returnedMs, key)
+    return { ...step, action: { ...action, ttlMs } }
   })
 }
 
@@ -245,12 +248,11 @@ function withShortfalls(world: World): TtlStep[] {
 function withDrift(world: World): History {
   const { operations, staleReads, pages } = world.recorder.history
   const longest = 1 / (1 - world.plan.driftPerMillionMax / 1e6)
-  const widen = <Read extends { readonly stalenessMs: number; readonly returnedMs: number }>(read: Read): Read => {
+  const widen = <Read extends StaleRead | ScanPage>(read: Read): Read => {
     // A page without staleness is linearizable.
     if (read.stalenessMs === 0 && 'next' in read) return read
-    const earlier = world.freezes.filter(({ startMs }) => startMs < read.returnedMs)
-    const frozenMs = earlier.reduce((sum, { durationMs }) => sum + durationMs, 0)
-    return { ...read, stalenessMs: read.stalenessMs * longest + frozenMs }
+    const measuredMs = read.stalenessMs * longest
+    return { ...read, stalenessMs: measuredMs + world.freezes.omittedMs(read.calledMs - measuredMs, read.returnedMs) }
   }
   return { operations, staleReads: staleReads.map(widen), pages: pages.map(widen) }
 }

@@ -13,7 +13,11 @@ import type { SharedTime } from '../liveness/store-liveness.ts'
  *
  * A pause that stops both clocks leaves the upper bound too low, so that new TTLs would expire early. Only other
  * machines can reveal it. Peers therefore send their lower bounds with each request for support, and the upper bound is
- * raised to them. They never affect the lower bound, so a peer's faulty clock cannot expire a key.
+ * raised to them. A peer's clock that has jumped looks the same, so its effect is confined:
+ *
+ * - A raise is never reported or passed on. The driver detects a jump of its own clock by the reported bounds.
+ * - It does not affect the lower bound, so it cannot expire a key.
+ * - It ends with the response to the next request. Until then, a large one counts as a long suspension.
  */
 
 /** Limits how long a clock jump or a deposed driver can affect the lower bound. */
@@ -21,7 +25,7 @@ export const FRESH_MS = 3_000
 /** A store that uses cluster time refreshes it within this period. */
 const USED_MS = 10_000
 
-/** The most that a wall-clock jump can extend a TTL. */
+/** The most that a jump of the wall clock or of a peer's clock can extend a TTL. */
 const SLEPT_MS_MAX = 5_000
 
 interface TimeSample {
@@ -41,6 +45,8 @@ export class ClusterClock implements ClusterTime, SharedTime {
   readonly #clock: Clock
   readonly #suspendAwareClock: SuspendAwareClock
   #sample: TimeSample | undefined
+  /** The last time from a peer that raised the upper bound, and its arrival on `SuspendAwareClock`. */
+  #raise: { readonly lowMs: number; readonly receivedMs: number } | undefined
   #usedMs = Number.NEGATIVE_INFINITY
 
   constructor(clock: Clock) {
@@ -62,12 +68,17 @@ export class ClusterClock implements ClusterTime, SharedTime {
   high(): number | undefined {
     this.#usedMs = this.#clock.nowMs()
     const sample = this.#sample
-    return sample === undefined || this.#sleptMs - sample.sleptMs >= SLEPT_MS_MAX ? undefined : this.#high(sample)
+    if (sample === undefined || this.#sleptMs - sample.sleptMs + sample.missedMs >= SLEPT_MS_MAX) return undefined
+    return this.#high(sample) + sample.missedMs
   }
 
   observePeer(lowMs: number): void {
     const sample = this.#sample
-    if (sample !== undefined) sample.missedMs += Math.max(0, lowMs - this.#high(sample))
+    if (sample === undefined) return
+    const missedMs = lowMs - this.#high(sample)
+    if (missedMs <= sample.missedMs) return
+    sample.missedMs = missedMs
+    this.#raise = { lowMs, receivedMs: this.#suspendAwareClock.nowMs() }
   }
 
   get #sleptMs(): number {
@@ -78,8 +89,9 @@ export class ClusterClock implements ClusterTime, SharedTime {
     return Math.floor(ms + (this.#clock.nowMs() - receivedAtMs) / CLOCK_RATE_RATIO_MAX)
   }
 
-  #high({ ms, requestedMs, missedMs }: TimeSample): number {
-    return Math.ceil(ms + missedMs + (this.#suspendAwareClock.nowMs() - requestedMs) * CLOCK_RATE_RATIO_MAX)
+  /** By the local clocks alone. */
+  #high({ ms, requestedMs }: TimeSample): number {
+    return Math.ceil(ms + (this.#suspendAwareClock.nowMs() - requestedMs) * CLOCK_RATE_RATIO_MAX)
   }
 
   /** The timestamp to take before a request and pass to `observe`. */
@@ -109,5 +121,7 @@ export class ClusterClock implements ClusterTime, SharedTime {
       sleptMs: this.#sleptMs,
       missedMs: 0,
     }
+    // The response may date from before the pause that a peer has revealed meanwhile.
+    if (this.#raise !== undefined && this.#raise.receivedMs > requestedMs) this.observePeer(this.#raise.lowMs)
   }
 }

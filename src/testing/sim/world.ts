@@ -1,7 +1,14 @@
 /** The composition root of a simulation: time, network, disks, stores and clients. `scenario.ts` defines the phases. */
 
 import { type Key, locate, PLACEMENT_SHARD } from '../../../shard-map/index.ts'
-import { AssertionFailure, type EventRecord, errorMessage, isError, SeededRandom } from '../../base/index.ts'
+import {
+  AssertionFailure,
+  type EventRecord,
+  errorMessage,
+  isError,
+  type KeyRange,
+  SeededRandom,
+} from '../../base/index.ts'
 import { featureAdmin, type RouterWithFeatures } from '../../features/index.ts'
 import { createRouter } from '../../router/index.ts'
 import { DataStoreError, LogStoreError } from '../../storage/index.ts'
@@ -18,6 +25,7 @@ import { type Gateway, SimulatedClient } from '../workloads/simulated-client.ts'
 import { SimulatedWatcher } from '../workloads/simulated-watcher.ts'
 import { type DiskCopy, SimulatedDisk } from './disk.ts'
 import { frameLines } from './frame-lines.ts'
+import { Freezes } from './freezes.ts'
 import { Hosts } from './hosts.ts'
 import { Network, type SimulatedWire } from './network.ts'
 import { SimulatedProcess } from './simulated-process.ts'
@@ -27,13 +35,6 @@ import { Trace, type TraceLine } from './trace.ts'
 import type { WorldSettings } from './world-settings.ts'
 
 const RESTART_MS_MAX = 3_000
-
-/** A pause of a machine and its clocks, after which its incoming frames are another `lateMs` late. */
-interface Freeze {
-  readonly startMs: number
-  readonly durationMs: number
-  readonly lateMs: number
-}
 
 export class World {
   readonly settings: WorldSettings
@@ -57,7 +58,7 @@ export class World {
   readonly #storeOf = new Map<SimulatedProcess, SimulatedStore>()
   /** The reader of the change stream, once the scenario has started it. */
   readonly streams: Pick<SimulatedWatcher, 'records'>[] = []
-  readonly freezes: Freeze[] = []
+  readonly freezes: Freezes
   #processes = 0
   #isOver = false
   /** True during the fault phase. */
@@ -68,6 +69,7 @@ export class World {
   constructor(settings: WorldSettings, plan: FaultPlan, live: ((line: TraceLine) => void) | undefined) {
     this.settings = settings
     this.plan = plan
+    this.freezes = new Freezes(plan.driftPerMillionMax)
     const { seed } = settings
     this.random = new SeededRandom(seed, 'nemesis')
     this.trace = new Trace(live)
@@ -203,17 +205,6 @@ export class World {
     return this.timeline.nowUs / 1000
   }
 
-  /**
-   * How much a TTL that started in this period may be short. A store that resumes from a freeze cannot know the time
-   * before its input arrives.
-   */
-  ttlShortfallMs(fromMs: number, toMs: number): number {
-    let shortfallMs = 0
-    for (const { startMs, durationMs, lateMs } of this.freezes)
-      if (toMs >= startMs + durationMs && fromMs <= startMs + durationMs + lateMs) shortfallMs += durationMs
-    return shortfallMs
-  }
-
   /** The peak use of each bounded resource. */
   highestUse(): readonly HighestUse[] {
     return this.#watch.checks.highestUse()
@@ -317,9 +308,25 @@ export class World {
   freeze(process: SimulatedProcess, durationMs: number, lateMs: number): boolean {
     if (!process.freeze(durationMs)) return false
     this.network.holdInput(process.name, this.timeline.nowUs + (durationMs + lateMs) * 1000)
-    this.freezes.push({ startMs: this.nowMs, durationMs, lateMs })
+    const store = this.#storeOf.get(process)
+    if (store !== undefined) {
+      const freeze = this.freezes.add(process.name, this.nowMs, durationMs, lateMs)
+      this.later(durationMs, () => {
+        freeze.ranges = this.#rangesWithoutOtherLeader(store)
+      })
+    }
     this.counts.add('machine-freeze')
     return true
+  }
+
+  #rangesWithoutOtherLeader(store: SimulatedStore): KeyRange[] {
+    return [...(store.node?.store.replicas.values() ?? [])].flatMap(({ group, raft, shard }) => {
+      const hasOtherLeader = this.#stores.some((other) => {
+        const replica = other.node?.store.replicas.get(group)
+        return other !== store && replica?.isLeader === true && replica.raft.term >= raft.term
+      })
+      return group === PLACEMENT_SHARD || hasOtherLeader ? [] : [shard]
+    })
   }
 
   startLater(store: SimulatedStore, ms: number): void {

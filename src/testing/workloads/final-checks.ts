@@ -66,7 +66,7 @@ export async function checkLastJobs(world: World): Promise<void> {
   const stored = await retryUntilSuccess(world, gateway, 'list the jobs', storedJobs)
   if (stored === undefined) return
   for (const grant of history.grants)
-    grant.untilMs -= world.ttlShortfallMs(grant.receivedMs - world.settings.load.timeoutMsMax, grant.receivedMs)
+    grant.untilMs -= world.freezes.ttlShortfallMs(grant.receivedMs - world.settings.load.timeoutMsMax, grant.receivedMs)
   for (const violation of checkGrants(history, [...stored.values()])) world.fail(violation)
   // A lost store can block the formats that a take needs.
   if (world.stores.some(({ isLost }) => isLost)) return

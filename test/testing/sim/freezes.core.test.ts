@@ -1,6 +1,6 @@
 /**
  * Directed scenarios in which a store is paused together with its clocks, and resumes before it hears from its peers.
- * Nothing on its machine shows that time has passed.
+ * Nothing on its machine shows that time has passed. A peer whose clock jumps forward looks the same to a store.
  */
 // Runs in a process of its own: simulations close the real world.
 import assert from 'node:assert/strict'
@@ -208,11 +208,58 @@ test('a TTL does not expire early if a store that was frozen starts it', async (
       assert(replicaOn(frozen, SHARD).isLeader)
       const sentMs = world.nowMs
       await put(frozen, 'held', ttlMs / 1000)
+      // The write waits for the placement leader's time.
+      const writtenMs = world.nowMs
       const valueAt = async (ms: number): Promise<string | undefined> => {
-        await world.sleep(sentMs + ms - world.nowMs)
+        await world.sleep(ms - world.nowMs)
         return text((await through(leader, (router) => router.get(KEY, LINEARIZABLE))).found)
       }
-      assert.deepEqual([await valueAt(ttlMs - 50), await valueAt(ttlMs + 5_000)], ['held', undefined])
+      assert.equal(await valueAt(sentMs + ttlMs - 50), 'held')
+      assert.equal(await valueAt(writtenMs + ttlMs + 5_000), undefined)
     })
   }
+})
+
+for (const [role, name] of ['the placement leader', 'a follower'].entries()) {
+  test(`a jump of the monotonic clock of ${name} neither expires a TTL nor extends those of other stores`, async () => {
+    for (const seed of SEEDS) {
+      const world = newWorld(seed)
+      await play(world, async () => {
+        const faulty = rolesIn(world, PLACEMENT_SHARD)[role] ?? assert.fail('no store')
+        const others = world.stores.filter((store) => store !== faulty)
+        const [sound = assert.fail('no other store')] = others
+        await put(sound, 'held', 600)
+        await world.sleep(2_000)
+        const clock = faulty.process?.clock ?? assert.fail('not running')
+        const { nowMs } = clock
+        clock.nowMs = () => nowMs() + 3_600_000
+        // The faulty store's heartbeat comes first, so that it has a recent time to send to its peers.
+        for (let i = 0; i < 40; i++) {
+          await through(faulty, async () => faulty.node?.store.expediteHeartbeat())
+          await world.sleep(50)
+          for (const { node } of others) assert((node?.store.time.high() ?? 0) < RUN_MS_MAX, `seed ${seed}`)
+        }
+        await world.sleep(10_000)
+        const { found } = await through(sound, (router) => router.get(KEY, LINEARIZABLE))
+        assert.equal(text(found), 'held', `seed ${seed}`)
+        for (const { node } of world.stores) assert((node?.store.time.high() ?? RUN_MS_MAX) < RUN_MS_MAX)
+      })
+    }
+  })
+}
+
+test('the checks allow a short TTL only after the freeze of a leader that was not replaced', async () => {
+  const world = newWorld(1)
+  await play(world, async () => {
+    const shortfallAfter = async (stores: readonly SimulatedStore[]): Promise<number> => {
+      for (const store of stores) freeze(world, store)
+      await world.sleep(FROZEN_MS + 1)
+      const shortfallMs = world.freezes.ttlShortfallMs(world.nowMs, world.nowMs, KEY)
+      await world.sleep(5_000)
+      return Math.round(shortfallMs)
+    }
+    assert.equal(await shortfallAfter([rolesIn(world, SHARD)[1]]), 0)
+    assert.equal(await shortfallAfter([rolesIn(world, SHARD)[0]]), 0)
+    assert.equal(await shortfallAfter(world.stores), FROZEN_MS - 1_000)
+  })
 })

@@ -90,9 +90,9 @@ export const FORMAT_MUTANTS: readonly Mutant[] = [
     id: 'one estimate of the time for both bounds',
     area: 'formats and time',
     file: STORE_CLOCK,
-    before: 'return Math.ceil(ms + missedMs + (this.#suspendAwareClock.nowMs() - requestedMs) * CLOCK_RATE_RATIO_MAX)',
+    before: 'return Math.ceil(ms + (this.#suspendAwareClock.nowMs() - requestedMs) * CLOCK_RATE_RATIO_MAX)',
     after:
-      'return Math.floor(ms + missedMs + (this.#suspendAwareClock.nowMs() - Math.max(requestedMs, this.#sample?.receivedMs ?? 0)) / CLOCK_RATE_RATIO_MAX)',
+      'return Math.floor(ms + (this.#suspendAwareClock.nowMs() - Math.max(requestedMs, this.#sample?.receivedMs ?? 0)) / CLOCK_RATE_RATIO_MAX)',
     breaks: 'what is to last does not end early',
   },
   {

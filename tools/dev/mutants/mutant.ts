@@ -103,7 +103,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   liveness: ['test/raft', ...STORE_TESTS],
   // Lease mutants must be killed on a whole cluster, so unit tests do not count.
   leases: ['test/testing/sim/leases.core.test.ts'],
-  'frozen clocks': ['test/testing/sim/freezes.core.test.ts'],
+  'frozen clocks': ['test/store/heartbeats/peer-time.test.ts', 'test/testing/sim/freezes.core.test.ts'],
   'segment log': [
     'test/storage/segment-log',
     'test/storage/directory/data-directory.test.ts',
