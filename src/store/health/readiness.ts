@@ -192,7 +192,7 @@ export class Readiness implements StoreService {
     if (holders.some((store) => store !== storeId)) return ''
     // Without a shard map, stores that joined after bootstrap are unknown.
     const detail = shard === undefined ? 'unless other stores have joined, none' : 'no other store'
-    return `; ${detail} has a copy: export what can still be read, keep the data directory, and import that, or an older export, into a new one`
+    return `; ${detail} has a copy, and none of its keys can be read: keep the data directory, and restore a backup into a new one`
   }
 
   #check(): void {

@@ -44,7 +44,7 @@ export function wrongDirectoryMessage(store: StoreId): string {
 export function replicaDamaged(shard: number, reason: string): ErrorValue {
   return errorValue('NOT_READY', `this store's replica of shard ${shard} is not running: ${reason}`, {
     shard,
-    hint: 'retry on another replica, and check /readyz of this store',
+    hint: 'retry on another replica; if the shard has no other, restore a backup. /readyz of this store names the corruption',
   })
 }
 

@@ -65,7 +65,7 @@ export const RUNBOOK: Readonly<Record<AlertName, Runbook>> = {
     steps: [
       'Run `flotilla events --type corruption_detected,replica_damaged` to identify the shard and the corrupt data.',
       'The replica is rebuilt from its peers, which resolves the alert. Follow its progress with `flotilla shard show SHARD`.',
-      `If \`/readyz\` reports that no other copy exists, preserve the data directory and export the readable data. See ${LOST}.`,
+      `If \`/readyz\` reports that no other copy exists, preserve the data directory and restore a backup. See ${LOST}.`,
       'Check the disk (`dmesg`, `smartctl`). If corruption recurs, decommission the store and replace the disk.',
     ],
   },
