@@ -21,13 +21,20 @@ const post = (body: object) => ({ ...as('a'), method: 'POST', body: JSON.stringi
 
 test('a token leaves watches to others, and regains those that end', async (t) => {
   const h = await startHarness(t, { tokens, limits: { watchesMax: 5, drainIdleMs: 1 } })
-  h.router.onWatch = (watch) => watch.say({ type: 'progress', token: 't' })
+  // As on a busy gateway, the streams get no turn to notice that their watches have ended.
+  const listening: (() => void)[] = []
+  h.router.onWatch = (watch) => {
+    const { listen } = watch
+    watch.listen = (listener) => void listening.push(() => listen.call(watch, listener))
+    watch.say({ type: 'progress', token: 't' })
+  }
   const responses: Response[] = []
   const open = async (name: string) => responses.push(await fetch(`http://127.0.0.1:${h.gateway.port}/watch`, as(name)))
   for (const name of 'aaaaabb') await open(name)
   await responses[0]?.body?.cancel()
   await poll('the watch is closed', WAIT_MS, () => h.router.watches[0]?.isClosed === true)
   await open('a')
+  for (const listen of listening) listen()
   assert.deepEqual(
     responses.map(({ status }) => status),
     [200, 200, 200, 200, 429, 200, 429, 200],

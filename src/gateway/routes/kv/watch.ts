@@ -80,6 +80,13 @@ export async function watchKeys(exchange: Exchange): Promise<void> {
   const finish = (): void => watch.finish()
   drains.add(finish)
   shares.watches.add(tokenName, 1)
+  let isCounted = true
+  const release = (): void => {
+    if (isCounted) shares.watches.add(tokenName, -1)
+    isCounted = false
+  }
+  // The stream notices a disconnect only in its next turn to write, which a reconnecting client can overtake.
+  exchange.signal.addEventListener('abort', release)
   try {
     // An error before the first event gets a normal error response. No variable here may retain those events.
     await watch.next().then((first) => {
@@ -91,7 +98,7 @@ export async function watchKeys(exchange: Exchange): Promise<void> {
     await exchange.failStream(error, failedEvent)
   } finally {
     drains.delete(finish)
-    shares.watches.add(tokenName, -1)
+    release()
     watch.close()
   }
 }
