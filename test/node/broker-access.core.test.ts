@@ -106,4 +106,6 @@ test('a storeless gateway reports the broker for its tokens, and every store for
   const body = JSON.stringify({ name: 'app', role: 'read' })
   assert.ok((await fetch(`http://${gateway.address}/admin/tokens`, { method: 'POST', headers, body })).ok)
   await poll('the store reports its broker', WAIT_MS, async () => (await reporters(address)).includes('s1'))
+  assert.ok((await fetch(`http://${gateway.address}/admin/tokens/app`, { method: 'DELETE', headers })).ok)
+  await poll('the store has no tokens to protect', WAIT_MS, async () => !(await reporters(address)).includes('s1'))
 })
