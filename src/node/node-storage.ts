@@ -100,6 +100,8 @@ export interface NodeStorage {
   readonly reports?: SmallRecord
   /** Stores the audit log. Absent for in-memory storage. */
   readonly audit?: SmallRecord
+  /** Stores the latest revocation of a token. Absent for in-memory storage. */
+  readonly revocation?: SmallRecord
   /** Reports disk usage. Absent for in-memory storage. */
   readonly space?: () => Promise<DiskSpace | undefined>
   /** Makes a small durable write, and resolves with an error if the directory is lost. Absent for in-memory storage. */
@@ -197,6 +199,7 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
     generations: logLock === undefined ? generations : withLogGeneration(generations, dir, ownership),
     reports: new FileRecord(dir, 'recovery', ownership),
     audit: new FileRecord(dir, 'audit', ownership),
+    revocation: new FileRecord(dir, 'revocation', ownership),
     cluster: new FileRecord(dir, 'cluster', ownership),
     space: () => (hasLogDisk ? scarcerSpace(dir) : diskSpaceOf(dir)),
     probe: (disk) => probes[disk].run(),

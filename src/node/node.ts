@@ -253,6 +253,7 @@ function createStore(resources: Resources, rpc: RpcRecorder | undefined, identit
     transport,
     memory: new MemoryBudget(clock, options.memoryBytes),
     formatMark: storage.formatMark,
+    revocationFile: storage.revocation,
     events,
     logger,
     raft,
@@ -308,7 +309,9 @@ function connectStore({ options, storage, transport, closers }: Resources, store
       if (gate?.admitsItems(from, theirs) !== false) store.onItems(from, lane, items, theirs)
     },
     onRequest: (request) => (gate ?? store).onRequest(request),
-    onWatermark: store.revocations.hear,
+    onWatermark: (from, watermark, theirs) => {
+      if (gate?.admitsItems(from, theirs) !== false) store.revocations.hear(from, watermark)
+    },
     onState: (state) => {
       if (state === 'open') {
         membership.query()

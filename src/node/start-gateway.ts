@@ -160,7 +160,7 @@ async function connectToStores(config: Config, { logger, processEvents, tracing 
   const connection = natsConnection(config, logger)
   const address = `gateway-${uniqueName()}`
   const transport = await openNatsTransport({ ...connection, address, incarnation: '', role: 'client' })
-  const revocations = new Revocations(new SettingsCache(), transport, clock, 'gateway')
+  const revocations = new Revocations(new SettingsCache(), transport, clock)
   transport.start({
     // A gateway receives only responses.
     onItems: () => {},

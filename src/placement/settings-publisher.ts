@@ -62,19 +62,20 @@ export class SettingsPublisher {
 
   #push(stores: readonly StoreId[], config: ClusterConfig, done: Done): void {
     const { transport } = this.#options
-    this.#store?.settings.acceptPush(config)
-    const others = stores.filter((id) => id !== this.#store?.id)
+    const own = this.#store
+    own?.settings.acceptPush(config)
+    const others = stores.filter((id) => id !== own?.id)
     const unreached: StoreId[] = []
-    let open = others.length
-    if (open === 0) done([])
-    const request = { kind: 'learn-settings', config } as const
-    for (const id of others) {
-      callStore(transport, id, request, PUSH_TIMEOUT_MS, (reply) => {
-        if (reply?.kind !== 'done') unreached.push(id)
-        open--
-        if (open === 0) done(unreached.sort())
-      })
+    let open = others.length + 1
+    const settle = (id: StoreId | undefined): void => {
+      if (id !== undefined) unreached.push(id)
+      if (--open === 0) done(unreached.sort())
     }
+    if (own === undefined) settle(undefined)
+    else own.revocationRecord.defer(0, () => settle(own.revocationRecord.isDurable ? undefined : own.id))
+    const request = { kind: 'learn-settings', config } as const
+    for (const id of others)
+      callStore(transport, id, request, PUSH_TIMEOUT_MS, (reply) => settle(reply?.kind === 'done' ? undefined : id))
     transport.flush()
   }
 }

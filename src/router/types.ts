@@ -316,7 +316,8 @@ export interface Snapshot {
    * SNAPSHOT_LOST. A store before 0.7.0 keeps its part of the range, which then stays readable.
    */
   discard(range: KeySpan, options: CallOptions): Promise<void>
-  close(): Promise<void>
+  /** Rejects only if `options.authority` does not permit it. */
+  close(options?: CallOptions): Promise<void>
 }
 
 export interface Router {

@@ -6,7 +6,7 @@ import type { Shard, ShardMap, StoreId, StoreInfo } from '../../shard-map/index.
 import type { ClusterTime, FormatsInUse } from '../base/index.ts'
 import type { StateMachine } from '../machine/index.ts'
 import type { DiagnosticsTopic, MapCache, Reply, Request, StoreInstance } from '../protocol/index.ts'
-import type { DiskLimits, DiskRole, DiskSpace, FormatMark, LogLimits } from '../storage/index.ts'
+import type { DiskLimits, DiskRole, DiskSpace, FormatMark, LogLimits, SmallRecord } from '../storage/index.ts'
 import type { SnapshotBudgets } from './raft-snapshots/byte-budget.ts'
 import type { Call } from './replica/call.ts'
 import type { DirectoryRollback } from './replica/corruption.ts'
@@ -27,6 +27,8 @@ export interface StoreOptions extends LoopDependencies {
   readonly downAfterMs?: number | undefined
   /** The newest format that the data directory may contain. */
   readonly formatMark: FormatMark
+  /** Keeps the latest revocation of a token. Absent if the data does not survive a restart either. */
+  readonly revocationFile?: SmallRecord | undefined
   /** The newest format that the store can read. Defaults to that of this release. */
   readonly formatRead?: number
   /** Creates a group's state machine from its saved state. */

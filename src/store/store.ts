@@ -32,6 +32,7 @@ import { StallGuard } from './health/stall-guard.ts'
 import { ClusterClock } from './heartbeats/cluster-clock.ts'
 import { Formats } from './heartbeats/formats.ts'
 import { HeartbeatSender } from './heartbeats/heartbeat-sender.ts'
+import { RevocationRecord } from './heartbeats/revocation-record.ts'
 import { Revocations } from './heartbeats/revocations.ts'
 import { SettingsCache } from './heartbeats/settings-cache.ts'
 import { IdFence } from './lifecycle/id-fence.ts'
@@ -66,6 +67,7 @@ export class Store implements RequestContext {
   readonly map = new MapCache()
   readonly settings = new SettingsCache()
   readonly revocations: Revocations
+  readonly revocationRecord: RevocationRecord
   readonly time: ClusterClock
   readonly formats = new Formats(this, () => this.#heartbeats.expedite())
   readonly fence = new IdFence(this, (upTo) => this.#lifecycle.quarantine.fenced(upTo))
@@ -117,7 +119,8 @@ export class Store implements RequestContext {
 
   constructor(options: StoreOptions) {
     this.options = options
-    this.revocations = new Revocations(this.settings, options.transport, options.clock, 'store')
+    this.revocationRecord = new RevocationRecord(options)
+    this.revocations = new Revocations(this.settings, options.transport, options.clock, this.revocationRecord)
     this.budgets = new SnapshotBudgets(options.clock)
     this.bulk = new BulkService(options, this.budgets.pacer)
     this.#startedMs = options.clock.nowMs()
@@ -211,6 +214,7 @@ export class Store implements RequestContext {
         { sweep: () => this.bulk.sweep(this.loop.stats.entriesApplied, this.budgets.in) },
         this.#expiry,
         this.unfinished,
+        this.revocationRecord,
       ],
       shutdown: [
         placement,
@@ -225,6 +229,7 @@ export class Store implements RequestContext {
         this.#sender,
         this.#expiry,
         this.#lifecycle,
+        this.revocationRecord,
       ],
     })
   }
@@ -469,8 +474,14 @@ export class Store implements RequestContext {
 
   /** Receives messages from another store. */
   onItems(from: PeerAddress, lane: Lane, items: readonly Uint8Array[], incarnation: string): void {
-    if (this.#state === 'running' && this.#isConfirmed) this.#inbox.take(from, lane, items, incarnation)
+    if (this.revocationRecord.isPending) this.#deferItems(from, lane, [...items], incarnation)
+    else if (this.#state === 'running' && this.#isConfirmed) this.#inbox.take(from, lane, items, incarnation)
     else this.#inbox.keepEarly(from, lane, items, incarnation)
+  }
+
+  #deferItems(from: PeerAddress, lane: Lane, items: readonly Uint8Array[], incarnation: string): void {
+    const bytes = items.reduce((sum, { length }) => sum + length, 0)
+    this.revocationRecord.defer(bytes, () => this.onItems(from, lane, items, incarnation))
   }
 
   learnMap(map: ShardMap, leaders: Readonly<Record<number, string>>): void {

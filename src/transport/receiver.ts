@@ -102,7 +102,7 @@ export class Receiver {
     const windowBytes = this.#peers.windowBytes(channel)
     if (reader.probe) stream.receiveProbe(reader.sent, windowBytes, nowMs)
     const { goodbye, sent } = reader
-    if (reader.watermark > 0) this.handlers?.onWatermark?.(reader.from, reader.watermark)
+    if (reader.watermark > 0) this.handlers?.onWatermark?.(reader.from, reader.watermark, reader.incarnation)
     if (reader.count > 0 && stream.skips(reader.sent, reader.cost)) this.#counters.gaps++
     const isNew = reader.count > 0 && stream.receive(reader.sent, reader.cost, windowBytes, nowMs)
     if (stream.isGrantDue) this.#sender.touch(stream)

@@ -48,7 +48,7 @@ export interface TransportHandlers {
   onRequest(request: IncomingRequest): void
   onState(state: 'open' | 'reconnecting' | 'closed'): void
   /** Receives the watermark of a frame, before any of its items, requests and responses. */
-  onWatermark?(from: PeerAddress, watermark: number): void
+  onWatermark?(from: PeerAddress, watermark: number, incarnation: string): void
   /** Receives a broadcast sent with `announce`. */
   onAnnouncement?(announcement: Uint8Array): void
 }

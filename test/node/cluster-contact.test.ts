@@ -36,7 +36,7 @@ test('settings of a new bootstrap are adopted once, and a late reply does not un
   const cache = new SettingsCache()
   const adopted: unknown[] = []
   cache.follow(({ settings }) => adopted.push(settings.get('name')))
-  const revocations = new Revocations(cache, {} as Transport, clock, 'gateway')
+  const revocations = new Revocations(cache, {} as Transport, clock)
   contact.start(admin as unknown as AdminRouter, new SettingsReader(clock, admin, revocations))
   await setImmediate()
   for (let left = polls.length; left > 0; left--) {

@@ -55,9 +55,11 @@ async function respond(exchange: Exchange, { admin }: CompactingRouter, starts: 
   const { stores } = await admin.map({ timeoutMs: exchange.remainingMs, allowsCached: true })
   if (!stores.some(({ id }) => id === store))
     throw rejection('STORE_NOT_FOUND', 'there is no such store', 'GET /admin/stores lists them.')
-  const { state, startedAtMs, bytesBefore, bytes, reason } = await admin.compactStore(store, starts, {
-    authority: exchange.authority,
-  })
+  const { state, startedAtMs, bytesBefore, bytes, reason } = await admin.compactStore(
+    store,
+    starts,
+    exchange.callOptions({}),
+  )
   exchange.sendJson(starts ? 202 : 200, {
     store,
     state,

@@ -76,7 +76,7 @@ export async function recover(exchange: Exchange, router: RecoveringRouter): Pro
   exchange.mayHaveWritten = true
   const timeoutMs = Math.max(STEP_MS_MIN, exchange.remainingMs - MARGIN_MS)
   const wallMs = exchange.services.clock.wallMs()
-  const survey = await router.admin.recover({ lost, beginEmpty }, { timeoutMs, authority: exchange.authority })
+  const survey = await router.admin.recover({ lost, beginEmpty }, exchange.callOptions({ timeoutMs }))
   exchange.sendJson(200, documentOf(survey, lost, wallMs))
 }
 

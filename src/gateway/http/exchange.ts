@@ -27,7 +27,7 @@ import {
   tokenListOutdated,
   tokenRevoked,
 } from '../../protocol/index.ts'
-import type { CallAccount, CallWitness, Served } from '../../router/index.ts'
+import type { CallAccount, CallOptions, CallWitness, Served } from '../../router/index.ts'
 import { jsonText } from '../encoding/json-text.ts'
 import { rejection } from '../failures.ts'
 import { TOKEN_LIST_WAIT_MS } from '../limits.ts'
@@ -94,7 +94,7 @@ export class Exchange implements BodySink, CallWitness {
   mayHaveWritten = false
   /** What the caller's token allows; undefined where no token was needed. */
   grant: Grant | undefined
-  /** Set for a stored token. A handler passes it to each router call that has an effect. */
+  /** Set for a stored token. It reaches the router through `callOptions`. */
   authority: StoredAuthority | undefined
   /** The limiter that admitted this data request. */
   limiter: LoadLimiter | undefined
@@ -232,6 +232,14 @@ export class Exchange implements BodySink, CallWitness {
   /** The signal for a single-key request, which needs one only if its client may soon repeat it. */
   get interruption(): CancelSignal | undefined {
     return this.adapter.call?.isRepeatable === true ? this.signal : undefined
+  }
+
+  /**
+   * The options of a router call that has an effect: the deadline and the caller's token, followed by `own`. Without
+   * them, the call would escape the token's shares and its revocation.
+   */
+  callOptions<const Own extends object>(own: Own): CallOptions & Own {
+    return Object.assign({ timeoutMs: this.remainingMs, tokenName: this.grant?.name, authority: this.authority }, own)
   }
 
   /** Aborts the signal. */

@@ -46,6 +46,8 @@ import {
 interface Scope extends KeySpan {
   readonly isBackup?: true
   readonly tokenName: string | undefined
+  /** See `Request.revocation`. The steps that only end a barrier omit it. */
+  readonly revocation: number | undefined
 }
 
 export interface Attempt {
@@ -103,7 +105,7 @@ export class BarrierRounds {
     targets: readonly LeaderShards[],
     { deadlineMs, failedBarriers }: Attempt,
   ): Promise<AttemptResult> {
-    const name = JSON.stringify([scope.start, scope.end, scope.isBackup, scope.tokenName])
+    const name = JSON.stringify([scope.start, scope.end, scope.isBackup, scope.tokenName, scope.revocation])
     const open = this.#open.get(name) ?? []
     const joined = open.find(
       (round) => round.deadlineMs <= deadlineMs && deadlineMs <= round.deadlineMs + DEADLINE_SPREAD_MS,
@@ -132,11 +134,12 @@ export class BarrierRounds {
   async #run(round: Round): Promise<void> {
     const context = this.#context
     const { id, targets, callers } = round
-    const admissions = await this.#sendAll(round, (shards) => ({ kind: 'admit-barrier', shards }))
+    const { revocation } = round.scope
+    const admissions = await this.#sendAll(round, (shards) => ({ kind: 'admit-barrier', shards, revocation }))
     const admitted = admissions.map((reply) => (isUnsupported(reply) ? ({ kind: 'done' } as const) : reply))
     let failure = rejectionIn(context, targets, admitted, 'done')
     if (failure === undefined) {
-      const drained = await this.#sendAll(round, (shards) => ({ kind: 'drain', shards, round: id }))
+      const drained = await this.#sendAll(round, (shards) => ({ kind: 'drain', shards, round: id, revocation }))
       failure = rejectionIn(context, targets, drained, 'done')
       if (failure !== undefined) this.#endDrains(round)
     }

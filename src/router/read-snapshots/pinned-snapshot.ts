@@ -13,13 +13,14 @@ import {
   type Reply,
   type Request,
 } from '../../protocol/index.ts'
+import { authorized, awaitAuthority } from '../authority.ts'
 import { Backpressure, withReservation } from '../backpressure.ts'
 import { namingOlderStore } from '../older-store.ts'
 import { deadlineOf } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import type { CallOptions, ChunkRequest, ChunkResponse, ScanResponse, Snapshot, SnapshotScan } from '../types.ts'
 import { responseTooLarge } from '../write-shapes.ts'
-import { closeParts, isUnsupported, type SnapshotPart, send } from './leader-requests.ts'
+import { closeParts, isUnsupported, RESPONSE_MS, type SnapshotPart, send } from './leader-requests.ts'
 import { encodeSnapshotId } from './snapshot-id.ts'
 
 /**
@@ -191,10 +192,32 @@ export class PinnedSnapshot implements Snapshot {
     return this.#lost?.code === 'CLOSED'
   }
 
-  async close(): Promise<void> {
+  async close(options: CallOptions = {}): Promise<void> {
     if (this.isClosed) return
+    if (options.authority === undefined) closeParts(this.#context, this.#parts)
+    else await this.#closeWithAuthority(options)
     this.#lost = new FlotillaError(errorValue('CLOSED', 'the snapshot is closed', { retryable: false }))
-    closeParts(this.#context, this.#parts)
+  }
+
+  /** Waits for the stores, which may know that the token is revoked. The view of a silent one expires. */
+  async #closeWithAuthority(options: CallOptions): Promise<void> {
+    const context = this.#context
+    const deadlineMs = deadlineOf(context, options)
+    for (;;) {
+      await awaitAuthority(context, options, deadlineMs)
+      const timeoutMs = Math.min(RESPONSE_MS, (deadlineMs - context.clock.nowMs()) / 2)
+      const replies = await Promise.all(
+        this.#parts.map(({ store, pinned: { view } }) =>
+          send(context, store, authorized({ kind: 'view', view, step: 'close' }, options), timeoutMs),
+        ),
+      )
+      const rejection = replies
+        .flatMap((reply) => (typeof reply !== 'string' && reply.kind === 'error' ? [reply.error] : []))
+        .find(({ code }) => code === 'NOT_READY')
+      if (rejection === undefined) return
+      if (context.clock.nowMs() + PAUSE_MS >= deadlineMs || !(await context.backoffs.pause(PAUSE_MS)))
+        throw new FlotillaError(rejection)
+    }
   }
 
   /** Clips an open end to the snapshot. A range beyond it is rejected, because it would wrongly appear empty. */
@@ -223,17 +246,25 @@ export class PinnedSnapshot implements Snapshot {
     request: Request,
     kind: Kind,
     deadlineMs: number,
-    { signal, memory }: CallOptions,
+    options: CallOptions,
   ): Promise<Extract<Reply, { readonly kind: Kind }>> {
+    const { signal, memory, authority } = options
     let attemptMs = kind === 'view-chunk' ? CHUNK_ATTEMPT_MS : ATTEMPT_MS
     const { clock } = this.#context
     const backpressure = new Backpressure(this.#context, memory, deadlineMs)
     try {
       for (;;) {
+        if (authority?.state === 'uncertain') await awaitAuthority(this.#context, options, deadlineMs)
         this.#assertReadable(signal)
         this.#touchOthers(part.store)
         const remainingMs = deadlineMs - clock.nowMs()
-        const sent = send(this.#context, part.store, request, Math.min(attemptMs, remainingMs), remainingMs)
+        const sent = send(
+          this.#context,
+          part.store,
+          authorized(request, options),
+          Math.min(attemptMs, remainingMs),
+          remainingMs,
+        )
         const reply = await sent.then<Reply | string | boolean>((received) =>
           kind === 'done' && isUnsupported(received) ? { kind: 'done' } : backpressure.admit(received),
         )

@@ -5,6 +5,7 @@
  */
 import { exponentialBackoffMs, onAbort } from '../../base/index.ts'
 import { type ErrorValue, errorValue, FlotillaError, type KeySpan } from '../../protocol/index.ts'
+import { authorized, awaitAuthority, requireAuthority } from '../authority.ts'
 import { deadlineOf } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import type { CallOptions, SnapshotCallOptions } from '../types.ts'
@@ -49,8 +50,9 @@ function pinViews(
   options: SnapshotCallOptions,
 ): Promise<readonly SnapshotPart[]> {
   const { isBackup, tokenName } = options
-  const scope = { start: range.start, end: range.end, ...(isBackup === true ? { isBackup } : {}), tokenName }
+  const common = { start: range.start, end: range.end, ...(isBackup === true ? { isBackup } : {}), tokenName }
   return withRetries(context, options, 'no snapshot could be taken', async (attempt) => {
+    const scope = { ...common, revocation: options.authority?.revocation }
     const targets = byLeader(context, range, attempt.retries)
     if (targets.length > 1 || attempt.failedBarriers > 0) return await rounds.join(scope, targets, attempt)
     const timeoutMs = Math.min(RESPONSE_MS, attempt.deadlineMs - context.clock.nowMs())
@@ -75,7 +77,7 @@ export function fetchRevisions(
     const replies = await sendAll(
       context,
       targets,
-      (shards) => ({ kind: 'revisions', shards, ...range, isLinearizable }),
+      (shards) => authorized({ kind: 'revisions', shards, ...range, isLinearizable }, options),
       timeoutMs,
     )
     const parts = partsIn(targets, replies)
@@ -97,6 +99,8 @@ async function withRetries(
   let failedBarriers = 0
   let cause: ErrorValue | undefined
   for (let retries = 0; ; retries++) {
+    if (options.authority?.state === 'uncertain') await awaitAuthority(context, options, deadlineMs)
+    requireAuthority(options)
     if (isAborted()) throw aborted()
     const isCutShort = deadlineMs - clock.nowMs() < RESPONSE_MS
     const result = await run({ deadlineMs, retries, failedBarriers })

@@ -8,7 +8,8 @@
  * 1. The change of the settings that removes a token also raises `REVOCATION_SETTING`. The placement driver pushes it
  *    to the stores, and waits for them.
  * 2. A store sends the highest number that it knows as the watermark of every frame: with replies, Raft messages, Raft
- *    snapshots and liveness. The receiver hears it before the frame's messages.
+ *    snapshots and liveness. The receiver hears it before the frame's messages, unless the sender is not known to be
+ *    of its cluster. A store saves the number before it confirms the push or takes further data (`RevocationRecord`).
  * 3. A process that has heard a higher number than its settings have is *behind*. It fetches the settings from the
  *    senders, and reads them from the placement driver. A push, a heartbeat or its own replica may deliver them first.
  * 4. While it is behind, everything that is done for a stored token waits: authentication, each attempt of a router
@@ -29,8 +30,9 @@
  *   store that has it. If all of those are lost too, stored tokens fail until the group returns or is recovered.
  * - A number is not of this history, after an unsafe recovery or a restore. A linearizable read that lacks it proves
  *   that. The process then ignores it, because its peers repeat it until they have read too.
- * - Stores that hear from no informed store serve the token from the shards that they can serve alone. That includes
- *   restarted ones, because the number is not persisted. Release 0.7.0 neither sends nor checks numbers.
+ * - Stores that hear from no informed store serve the token from the shards that they can serve alone.
+ *   Release 0.7.0 neither sends nor checks numbers.
+ * - A store restarts: it is behind until it has the settings again, but serves gateways whose list is current.
  *
  * A lease on the list would also stop those stores, but would lock out every token while the placement group is down.
  */
@@ -38,11 +40,14 @@ import { type Clock, revocationIn } from '../../base/index.ts'
 import { type ClusterConfig, clusterIdentityIn } from '../../machine/index.ts'
 import { callStore } from '../../protocol/index.ts'
 import type { PeerAddress, Transport } from '../../transport/index.ts'
+import type { RevocationRecord } from './revocation-record.ts'
 import type { SettingsCache } from './settings-cache.ts'
 
 const FETCH_TIMEOUT_MS = 1_000
 /** More than one, because a sender may be behind too, or may not receive. */
 const FETCHES_MAX = 3
+/** The reply of a store that is behind has the watermark too, and would trigger the next fetch at once. */
+const FETCH_PAUSE_MS = 100
 const DISPROVED_MAX = 16
 
 export class Revocations {
@@ -51,7 +56,7 @@ export class Revocations {
   onBehind: () => void = () => {}
   readonly #transport: Transport
   readonly #clock: Clock
-  readonly #role: 'store' | 'gateway'
+  readonly #record: RevocationRecord | undefined
   #applied = 0
   #latest = 0
   #needsRead = false
@@ -59,12 +64,16 @@ export class Revocations {
   readonly #fetching = new Set<PeerAddress>()
   readonly #waiters = new Set<() => void>()
 
-  /** A storeless gateway sends no watermark. It passes no data between stores, and can outlive its cluster. */
-  constructor(cache: SettingsCache, transport: Transport, clock: Clock, role: 'store' | 'gateway') {
+  /**
+   * A storeless gateway has no `record` and sends no watermark. It passes no data between stores, and can outlive its
+   * cluster.
+   */
+  constructor(cache: SettingsCache, transport: Transport, clock: Clock, record?: RevocationRecord) {
     this.cache = cache
     this.#transport = transport
     this.#clock = clock
-    this.#role = role
+    this.#record = record
+    this.#setLatest(record?.saved ?? 0)
     cache.follow(({ settings }) => {
       this.#applied = revocationIn(settings)
       this.#setLatest(Math.max(this.#latest, this.#applied))
@@ -126,7 +135,10 @@ export class Revocations {
   }
 
   #setLatest(revocation: number): void {
-    if (revocation !== this.#latest && this.#role === 'store') this.#transport.setWatermark(revocation)
+    if (revocation !== this.#latest && this.#record !== undefined) {
+      this.#transport.setWatermark(revocation)
+      this.#record.save(revocation)
+    }
     this.#latest = revocation
     if (!this.isBehind) {
       for (const finish of this.#waiters) finish()
@@ -146,8 +158,10 @@ export class Revocations {
       if (!this.isBehind) this.#fetching.delete(store)
       else
         callStore(this.#transport, store, { kind: 'cached-settings' }, FETCH_TIMEOUT_MS, (reply) => {
-          this.#fetching.delete(store)
           if (reply?.kind === 'cached-settings') this.#adopt(reply.config)
+          if (reply !== undefined && this.isBehind)
+            this.#clock.after(FETCH_PAUSE_MS, () => this.#fetching.delete(store))
+          else this.#fetching.delete(store)
         })
     })
   }

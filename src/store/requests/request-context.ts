@@ -6,6 +6,7 @@ import type { DiskReserve } from '../disk/disk-reserve.ts'
 import type { Conditions } from '../health/conditions.ts'
 import type { Readiness } from '../health/readiness.ts'
 import type { Shutdown } from '../health/shutdown.ts'
+import type { RevocationRecord } from '../heartbeats/revocation-record.ts'
 import type { Revocations } from '../heartbeats/revocations.ts'
 import type { SettingsCache } from '../heartbeats/settings-cache.ts'
 import type { BulkService } from '../raft-snapshots/bulk-service.ts'
@@ -19,6 +20,7 @@ export interface RequestContext extends StoreContext {
   readonly executor: CommandExecutor | undefined
   readonly settings: SettingsCache
   readonly revocations: Revocations
+  readonly revocationRecord: RevocationRecord
   readonly shutdown: Shutdown
   readonly disk: DiskMonitor
   readonly reserve: DiskReserve

@@ -46,6 +46,7 @@ import { SplitKeyRequests } from './split-key-requests.ts'
 
 /** A group without a leader for this long is reported as having lost its quorum. Elections are much shorter. */
 export const QUORUM_LOST_AFTER_MS = 3_000
+const REVOCATION_UNSAVED = 'the store has not saved the revocation of a token yet'
 
 /** The requests that a store handles itself, apart from reads and writes. */
 type Handlers = { readonly [Kind in KindFor<'store'>]: (call: Call, request: RequestOf<Kind>) => void }
@@ -87,6 +88,8 @@ export class RequestHandler implements StoreService {
     if (this.#closed) respondWithError(call, draining('none'))
     else if (this.#store.revocations.supersedes(request.revocation))
       respondWithError(call, tokenListOutdated({ leader: this.#store.id }))
+    else if (request.kind === 'write' && this.#store.revocationRecord.isPending)
+      respondWithError(call, { ...notReady(request.shard, REVOCATION_UNSAVED), leader: this.#store.id })
     else if (request.kind === 'write' || request.kind === 'get' || request.kind === 'scan') this.#data(call, request)
     else present(this.#handlers.get(request.kind), 'the handler of a request')(call, request)
   }
@@ -140,7 +143,10 @@ export class RequestHandler implements StoreService {
         isConfirmed === true ? this.#forwardToDriver(call) : this.#sendMap(call, since),
       'learn-settings': (call, { config }) => {
         store.settings.acceptPush(config)
-        call.respond({ kind: 'done' })
+        store.revocationRecord.defer(0, () => {
+          if (store.revocationRecord.isDurable) call.respond({ kind: 'done' })
+          else respondWithError(call, notReady(PLACEMENT_SHARD, REVOCATION_UNSAVED))
+        })
       },
       'cached-settings': (call) => call.respond({ kind: 'cached-settings', config: store.settings.config }),
       upkeep: (call, { compact }) => this.#runMaintenance(call, compact),

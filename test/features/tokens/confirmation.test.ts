@@ -86,7 +86,7 @@ test('callers that arrive during a read of the settings share the next one', () 
   withVirtualTime(1, async () => {
     let reads = 0
     const cache = new SettingsCache()
-    const revocations = new Revocations(cache, {} as Transport, clock, 'gateway')
+    const revocations = new Revocations(cache, {} as Transport, clock)
     const reader = new SettingsReader(
       clock,
       { operate: () => delay(10, { version: ++reads, settings: {} }) },

@@ -18,9 +18,9 @@ export const ROOT = 'flotilla.root.secret'
 
 export type TokenGateway = Awaited<ReturnType<typeof open>>
 
-export function withCluster(stores: number, use: (cluster: TestCluster) => Promise<void>): Promise<void> {
+export function withCluster(stores: number, use: (cluster: TestCluster) => Promise<void>, shards = 1): Promise<void> {
   const placement = { schedulers: [], acceptsSetting: () => true }
-  return TestCluster.with({ stores, placement, startsWithNewestFormat: true }, async (cluster) => {
+  return TestCluster.with({ stores, shards, placement, startsWithNewestFormat: true }, async (cluster) => {
     await cluster.client.put('k', 'v')
     await cluster.agree(2)
     await use(cluster)
@@ -37,7 +37,7 @@ export function settingsOf(cache: SettingsCache): DynamicSettings {
 export function openGateway(cluster: TestCluster, id: string, cache?: SettingsCache): Promise<TokenGateway> {
   const store = cluster.store(id)
   const { transport, random } = store.options
-  const revocations = cache === undefined ? store.revocations : new Revocations(cache, transport, clock, 'gateway')
+  const revocations = cache === undefined ? store.revocations : new Revocations(cache, transport, clock)
   return open(revocations, { transport, random, local: new RouterPort(store), anyStore: () => id })
 }
 
@@ -45,7 +45,7 @@ export function openGateway(cluster: TestCluster, id: string, cache?: SettingsCa
 export function openStorelessGateway(cluster: TestCluster): Promise<TokenGateway> {
   const { hub, random } = cluster
   const transport = openMemoryTransport(hub, { clusterId: 'test', address: 'gateway', incarnation: '', clock, random })
-  const revocations = new Revocations(new SettingsCache(), transport, clock, 'gateway')
+  const revocations = new Revocations(new SettingsCache(), transport, clock)
   transport.start({ onItems: () => {}, onRequest: () => {}, onState: () => {}, onWatermark: revocations.hear })
   return open(revocations, { transport, random, anyStore: () => `s${1 + random.below(3)}` })
 }

@@ -6,13 +6,7 @@ import { composeNode, type Node } from '../../../src/node/index.ts'
 import type { NodeOptions } from '../../../src/node/node-options.ts'
 import type { NodeStorage } from '../../../src/node/node-storage.ts'
 import { FollowingRouter } from '../../../src/router/index.ts'
-import {
-  MemoryDisk,
-  MemoryFiles,
-  MemoryFormatMark,
-  openSegmentLog,
-  type SmallRecord,
-} from '../../../src/storage/index.ts'
+import { MemoryDisk, MemoryFiles, MemoryFormatMark, openSegmentLog } from '../../../src/storage/index.ts'
 import { RAFT_SETTINGS_DEFAULT } from '../../../src/store/index.ts'
 import { systemClock as clock, newClientWorld, uniqueName } from '../../../src/system/adapters.ts'
 import { CHANNELS } from '../../../src/transport/channels.ts'
@@ -20,6 +14,7 @@ import { FrameTransport, type TransportOptions } from '../../../src/transport/in
 import type { Wire } from '../../../src/transport/wire.ts'
 import { poll } from '../../../tools/dev/cluster/poll.ts'
 import { withVirtualTime } from '../../support/clocks/virtual-time.ts'
+import { memoryRecord } from '../../support/memory-record.ts'
 import { TEST_SEED } from '../../support/seed.ts'
 
 export const THREE = ['s1', 's2', 's3']
@@ -113,6 +108,7 @@ export class Site {
       formatMark: new MemoryFormatMark(),
       generations: memoryRecord(),
       cluster: memoryRecord(),
+      revocation: memoryRecord(),
       release: async () => {},
     }
   }
@@ -149,16 +145,6 @@ export class Site {
     const peers = () => pinged.map((store) => ({ store, reachable: reaches(store), rttMs: 0 }))
     const selector = { suspect: () => {}, close: () => {}, rttMs: () => 0, report: () => ({ peers: peers() }) }
     return pinged.length === 0 ? transport : Object.assign(transport, { selector })
-  }
-}
-
-export function memoryRecord(): SmallRecord {
-  let saved: string | undefined
-  return {
-    read: () => saved,
-    async write(text) {
-      saved = text
-    },
   }
 }
 

@@ -6,7 +6,8 @@ import { recordedPolicy } from '../../../src/base/index.ts'
 import { ConflictObserver } from '../../../src/identity/cluster/conflict-observer.ts'
 import { encodeReply } from '../../../src/protocol/index.ts'
 import { systemClock } from '../../../src/system/adapters.ts'
-import { conditionOf, memoryRecord, ready, Site, type Started, stop, THREE } from './site.ts'
+import { memoryRecord } from '../../support/memory-record.ts'
+import { conditionOf, ready, Site, type Started, stop, THREE } from './site.ts'
 
 function identitiesOf(...nodes: readonly Started[]): string[] {
   return [...new Set(nodes.map(({ membership }) => membership.identity))]

@@ -26,6 +26,7 @@ import {
   MemoryFormatMark,
   openDataStore,
   openSegmentLog,
+  type SmallRecord,
 } from '../../../src/storage/index.ts'
 import { RAFT_SETTINGS_DEFAULT, type RaftSettings, type Replica, RouterPort, Store } from '../../../src/store/index.ts'
 import { newClientWorld, systemClock } from '../../../src/system/adapters.ts'
@@ -34,6 +35,7 @@ import { poll } from '../../../tools/dev/cluster/poll.ts'
 import { ClientTarget } from '../client-target.ts'
 import { CrashableClock } from '../clocks/crashable-clock.ts'
 import { withVirtualTime } from '../clocks/virtual-time.ts'
+import { memoryRecord } from '../memory-record.ts'
 import { TEST_SEED } from '../seed.ts'
 import { Workload } from '../workload.ts'
 import { dumpCluster } from './cluster-dump.ts'
@@ -49,6 +51,7 @@ interface Machine {
   readonly files: MemoryFiles
   readonly disk: MemoryDisk
   readonly formatMark: MemoryFormatMark
+  readonly revocationFile: SmallRecord
   running:
     | {
         readonly store: Store
@@ -92,6 +95,7 @@ export class TestCluster {
         files: this.files.get(id) as MemoryFiles,
         disk: new MemoryDisk(options.disk?.(id)),
         formatMark: new MemoryFormatMark(),
+        revocationFile: memoryRecord(),
         running: undefined,
       })
     }
@@ -235,6 +239,7 @@ export class TestCluster {
       transport,
       memory: new MemoryBudget(clock, this.#options.memoryBytes),
       formatMark: machine.formatMark,
+      revocationFile: machine.revocationFile,
       ...(formatRead === undefined ? {} : { formatRead: formatRead(id) }),
       events,
       logger: silentLogger,

@@ -73,6 +73,7 @@ export type Area =
   | 'collection commands'
   | 'settings'
   | 'revocations'
+  | 'token fence'
   | 'tenants'
 
 /** The tests of a store and of the features that act on its replicas. */
@@ -264,6 +265,11 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   tenants: ['test/store/token-shares.test.ts', 'test/gateway/middleware/tenants.test.ts'],
   settings: ['test/placement/policy/cluster-policy.test.ts', 'test/features/tokens/confirmation.test.ts'],
   revocations: ['test/features/tokens/revocation.test.ts'],
+  'token fence': [
+    'test/features/tokens/fence.test.ts',
+    'test/gateway/routes/authority.test.ts',
+    'test/identity/cluster/revocations.test.ts',
+  ],
   audit: ['test/features/audit/table.test.ts', 'test/features/audit/audit-log.test.ts'],
   'collection commands': ['test/tools/commands/collection/collection.core.test.ts'],
   browsers: ['test/gateway/middleware/cors.test.ts'],

@@ -69,7 +69,7 @@ async function start(exchange: Exchange, router: { readonly admin: ConsistencyAd
   const { keep, store: target, epoch } = await validatedBody(exchange, rebuildRequest)
   const dryRun = exchange.query.boolean('dry_run')
   const order = { shard, keep, target, epoch, dryRun }
-  const progress = await router.admin.rebuild(order, { timeoutMs: exchange.remainingMs, authority: exchange.authority })
+  const progress = await router.admin.rebuild(order, exchange.callOptions({}))
   exchange.sendJson(dryRun || target === undefined ? 200 : 202, documentOf(shard, keep, progress))
 }
 

@@ -70,8 +70,8 @@ async function sendPosition(exchange: Exchange): Promise<void> {
   const range = permittedRange(exchange, fields)
   const consistency = CONSISTENCIES.find((each) => each === (fields.get('consistency') ?? 'linearizable'))
   if (consistency === undefined) throw fields.refuse('consistency', 'stale, linearizable or snapshot')
-  const { remainingMs: timeoutMs, signal, services } = exchange
-  const options = { timeoutMs, signal, tokenName: exchange.grant?.name }
+  const { signal, services } = exchange
+  const options = exchange.callOptions({ signal })
   exchange.sendJson(200, await services.router.position(range, consistency, options))
 }
 

@@ -98,12 +98,11 @@ async function sendChecksum(exchange: Exchange): Promise<void> {
 async function discardRange(exchange: Exchange): Promise<void> {
   const { query, signal, services, grant } = exchange
   const range = rangeOf(query)
-  const options = () => ({ timeoutMs: exchange.remainingMs, signal })
   if (isEmptyRange(range)) throw invalidArgument('start must be less than end')
-  const snapshot = await services.router.findSnapshot(exchange.pathParameter('id'), options())
+  const snapshot = await services.router.findSnapshot(exchange.pathParameter('id'), exchange.callOptions({ signal }))
   // As for closing it, because this affects every reader of the snapshot.
   grant?.requireRange(snapshot.start, snapshot.end)
-  await snapshot.discard(range, options())
+  await snapshot.discard(range, exchange.callOptions({ signal }))
   exchange.sendEmpty(204)
 }
 

@@ -59,7 +59,7 @@ async function ingest(exchange: Exchange): Promise<void> {
   if (!cursor.isAtEnd) throw invalidArgument(`record ${puts.length} must be complete, with ${RECORD_LIMITS}`)
   countOperations(exchange, puts.length)
   exchange.mayHaveWritten = true
-  const { remainingMs: timeoutMs, signal, grant, authority, services } = exchange
-  await services.router.ingest(puts, { timeoutMs, signal, witness: exchange, tokenName: grant?.name, authority })
+  const { signal, services } = exchange
+  await services.router.ingest(puts, exchange.callOptions({ signal, witness: exchange }))
   exchange.sendJson(200, { keys: puts.length })
 }

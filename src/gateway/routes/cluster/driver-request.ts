@@ -7,6 +7,5 @@ import type { Exchange } from '../../http/exchange.ts'
 
 /** Returns the placement driver's response, or rejects with its error. */
 export function requestFromDriver(exchange: Exchange, request: OperateRequest): Promise<unknown> {
-  const { remainingMs: timeoutMs, signal, authority } = exchange
-  return exchange.services.router.admin.operate(request, { timeoutMs, signal, authority })
+  return exchange.services.router.admin.operate(request, exchange.callOptions({ signal: exchange.signal }))
 }

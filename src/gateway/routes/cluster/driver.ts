@@ -175,9 +175,9 @@ export async function raiseRevisions(exchange: Exchange): Promise<void> {
     exchange.sendEmpty(204)
     return
   }
-  const { remainingMs: timeoutMs, signal, authority, services } = exchange
+  const { signal, services } = exchange
   exchange.mayHaveWritten = true
-  await services.router.raiseRevisions(above, { timeoutMs, signal, authority })
+  await services.router.raiseRevisions(above, exchange.callOptions({ signal }))
   exchange.sendEmpty(204)
 }
 

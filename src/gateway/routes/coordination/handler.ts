@@ -42,15 +42,17 @@ export async function runOperation(exchange: Exchange, name: OperationName, know
   exchange.mayHaveWritten = !isQuery(name)
   const result = isWaiting(name)
     ? await waitWithinRate(exchange, name, target, values as Arguments[WaitingName])
-    : await router.coordinate(name, target, values, {
-        idempotencyKey,
-        timeoutMs: exchange.remainingMs,
-        trace: exchange.span?.context,
-        witness: exchange,
-        signal: exchange.interruption,
-        tokenName: exchange.grant?.name,
-        authority: exchange.authority,
-      })
+    : await router.coordinate(
+        name,
+        target,
+        values,
+        exchange.callOptions({
+          idempotencyKey,
+          trace: exchange.span?.context,
+          witness: exchange,
+          signal: exchange.interruption,
+        }),
+      )
   exchange.sendJsonText(200, JSON.stringify(result))
 }
 
@@ -127,8 +129,8 @@ async function wait(
 }
 
 function pollOptions(exchange: Exchange, timeoutMs: number): CallOptions {
-  const { signal, grant, authority, span } = exchange
-  return { timeoutMs, signal, authority, tokenName: grant?.name, trace: span?.context, witness: exchange }
+  const { signal, span } = exchange
+  return exchange.callOptions({ timeoutMs, signal, trace: span?.context, witness: exchange })
 }
 
 async function pollForCaller(
@@ -153,7 +155,7 @@ async function pollForCaller(
     return { ...result, waited: Math.floor(leaseStartMs - exchange.startedMs) }
   } catch (error) {
     if (!(error instanceof FlotillaError && error.code === 'PRECONDITION_FAILED')) {
-      // If this fails too, the grant expires.
+      // This also undoes the grant of a revoked token. If it fails too, the grant expires.
       router.coordinate(abandonOf(name), target, { request }, {}).catch(() => {})
     }
     throw error

@@ -86,17 +86,17 @@ export async function runBatch(exchange: Exchange): Promise<void> {
   const attempt = idempotencyKeyOf(exchange, 'flotilla-attempt-id')
   exchange.mayHaveWritten = firstWrite !== undefined
   if (attempt !== undefined && firstWrite !== undefined) await claimAttempt(exchange, attempt, firstWrite.key)
-  const responses = await exchange.services.router.batch(batch.operations, {
-    atomic: batch.atomic,
-    idempotencyKey,
-    tokenName: exchange.grant?.name,
-    authority: exchange.authority,
-    timeoutMs: exchange.remainingMs,
-    trace: exchange.span?.context,
-    witness: exchange,
-    memory: exchange.memory,
-    signal: exchange.signal,
-  })
+  const responses = await exchange.services.router.batch(
+    batch.operations,
+    exchange.callOptions({
+      atomic: batch.atomic,
+      idempotencyKey,
+      trace: exchange.span?.context,
+      witness: exchange,
+      memory: exchange.memory,
+      signal: exchange.signal,
+    }),
+  )
   const bytes = responses.reduce(addValueBytes, 0)
   if (isPlainJson(exchange, responseType, bytes)) {
     exchange.sendJsonText(200, `{"results":[${listJson(responses, respondJson, exchange.requestId)}]}`)

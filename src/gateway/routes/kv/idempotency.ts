@@ -25,15 +25,7 @@ export function idempotencyKeyOf(exchange: Exchange, header = 'idempotency-key')
 export async function claimAttempt(exchange: Exchange, id: string, key: string): Promise<void> {
   const { router, random } = exchange.services
   const unusedKey = `${key.slice(0, LIMITS.keyBytesMax - id.length - 1)}\0${id}`
-  const { remainingMs: timeoutMs, span, grant, authority } = exchange
-  const options = {
-    idempotencyKey: id,
-    timeoutMs,
-    trace: span?.context,
-    witness: exchange,
-    tokenName: grant?.name,
-    authority,
-  }
+  const options = exchange.callOptions({ idempotencyKey: id, trace: exchange.span?.context, witness: exchange })
   try {
     const { result } = await router.touch(
       unusedKey,

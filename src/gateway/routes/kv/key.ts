@@ -195,18 +195,19 @@ export async function putKey(exchange: Exchange): Promise<void> {
     : valueBytes(bodyFields(exchange.requestHeaders, body, ['value', 'encoding']), valueBytesMax)
   const keepTtl = exchange.query.keepsTtl()
   exchange.mayHaveWritten = true
-  // Avoids object spread, which is slow in V8 when fields are added.
-  const { result, served } = await exchange.services.router.put(key, value, condition, {
-    ttlSeconds,
-    keepTtl,
-    idempotencyKey,
-    tokenName: exchange.grant?.name,
-    authority: exchange.authority,
-    timeoutMs: exchange.remainingMs,
-    trace: exchange.span?.context,
-    witness: exchange,
-    signal: exchange.interruption,
-  })
+  const { result, served } = await exchange.services.router.put(
+    key,
+    value,
+    condition,
+    exchange.callOptions({
+      ttlSeconds,
+      keepTtl,
+      idempotencyKey,
+      trace: exchange.span?.context,
+      witness: exchange,
+      signal: exchange.interruption,
+    }),
+  )
   exchange.servedHeaders(served)
   if (result.kind === 'condition-failed') return sendConditionFailed(exchange, served, result.revision)
   if (result.kind !== 'put') throw new Error(`unexpected result for a put: ${result.kind}`)
@@ -273,15 +274,16 @@ export async function deleteKey(exchange: Exchange): Promise<void> {
   const condition = writeConditionOf(exchange)
   const idempotencyKey = idempotencyKeyOf(exchange)
   exchange.mayHaveWritten = true
-  const { result, served } = await exchange.services.router.delete(key, condition, {
-    idempotencyKey,
-    tokenName: exchange.grant?.name,
-    authority: exchange.authority,
-    timeoutMs: exchange.remainingMs,
-    trace: exchange.span?.context,
-    witness: exchange,
-    signal: exchange.interruption,
-  })
+  const { result, served } = await exchange.services.router.delete(
+    key,
+    condition,
+    exchange.callOptions({
+      idempotencyKey,
+      trace: exchange.span?.context,
+      witness: exchange,
+      signal: exchange.interruption,
+    }),
+  )
   exchange.servedHeaders(served)
   if (result.kind === 'condition-failed') sendConditionFailed(exchange, served, result.revision)
   else if (result.kind === 'delete') {

@@ -73,15 +73,12 @@ async function execute(exchange: Exchange): Promise<void> {
   exchange.mayHaveWritten = true
   const result = await exchange.services.router.execute(
     { machine, key, command, namespaceBytes: namespace.length, prefixes: exchange.grant?.prefixes ?? [] },
-    {
+    exchange.callOptions({
       idempotencyKey: once,
-      timeoutMs: exchange.remainingMs,
       trace: exchange.span?.context,
       witness: exchange,
       signal: exchange.interruption,
-      tokenName: exchange.grant?.name,
-      authority: exchange.authority,
-    },
+    }),
   )
   exchange.sendJsonText(200, `{"result":${result}}`)
 }

@@ -212,14 +212,16 @@ export async function deleteKeys(exchange: Exchange): Promise<void> {
     const options = { timeoutMs, trace: exchange.span?.context, witness: exchange, signal, idempotencyKey }
     const caller = deleterOf(exchange, identity, idempotencyKey)
     response = await audited(exchange, caller, () =>
-      exchange.services.router.deleteRange(start, end, {
-        ...options,
-        tokenName: exchange.grant?.name,
-        authority: exchange.authority,
-        from,
-        shouldContinue,
-        caller,
-      }),
+      exchange.services.router.deleteRange(
+        start,
+        end,
+        exchange.callOptions({
+          ...options,
+          from,
+          shouldContinue,
+          caller,
+        }),
+      ),
     )
   }
   const { deleted } = response

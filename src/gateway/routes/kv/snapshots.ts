@@ -4,12 +4,13 @@
  */
 
 import { isEmptyRange } from '../../../base/index.ts'
-import { FlotillaError, type KeySpan } from '../../../protocol/index.ts'
+import { FlotillaError, type KeySpan, tokenListOutdated, tokenRevoked } from '../../../protocol/index.ts'
 import type { Snapshot } from '../../../router/index.ts'
 import { Fields } from '../../encoding/document.ts'
 import { percentEncode } from '../../encoding/percent.ts'
 import { invalidArgument } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
+import { TOKEN_LIST_WAIT_MS } from '../../limits.ts'
 import type { RouteDefinition } from '../../openapi/route-definition.ts'
 import { readDocument } from '../../openapi/validated-body.ts'
 import { JSON_TYPE, timeout } from './parameters.ts'
@@ -65,17 +66,14 @@ export async function takeSnapshot(exchange: Exchange): Promise<void> {
   const isBackup = fields.asBoolean('backup', fields.all.backup)
   if (isBackup && (range.start !== '' || range.end !== undefined))
     throw invalidArgument('a snapshot with backup set must cover all keys')
-  const { remainingMs: timeoutMs, signal, services } = exchange
-  const snapshot = await services.router.snapshot(range, {
-    timeoutMs,
-    signal,
-    isBackup,
-    tokenName: exchange.grant?.name,
-  })
-  if (exchange.phase !== 'working') {
-    // The client is gone, and would not close it.
+  const { signal, services, authority } = exchange
+  const snapshot = await services.router.snapshot(range, exchange.callOptions({ signal, isBackup }))
+  await authority?.settled(TOKEN_LIST_WAIT_MS)
+  if (exchange.phase !== 'working' || (authority !== undefined && authority.state !== 'valid')) {
+    // The client will not receive the id, and so would not close it.
     await snapshot.close()
-    return
+    if (exchange.phase !== 'working') return
+    throw new FlotillaError(authority?.state === 'revoked' ? tokenRevoked() : tokenListOutdated())
   }
   exchange.location(`/snapshots/${snapshot.id}`)
   exchange.sendJson(201, documentOf(snapshot))
@@ -90,11 +88,11 @@ function documentOf({ id, revision, parts }: Snapshot) {
 }
 
 export async function closeSnapshot(exchange: Exchange): Promise<void> {
-  const { remainingMs: timeoutMs, signal, services, grant } = exchange
+  const { signal, services, grant } = exchange
   try {
-    const snapshot = await services.router.findSnapshot(exchange.pathParameter('id'), { timeoutMs, signal })
+    const snapshot = await services.router.findSnapshot(exchange.pathParameter('id'), exchange.callOptions({ signal }))
     grant?.requireRange(snapshot.start, snapshot.end)
-    await snapshot.close()
+    await snapshot.close(exchange.callOptions({ signal }))
   } catch (error) {
     // Releasing an expired snapshot succeeds.
     if (!(error instanceof FlotillaError) || error.code !== 'SNAPSHOT_LOST') throw error

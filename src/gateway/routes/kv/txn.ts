@@ -85,17 +85,17 @@ export async function runTransaction(exchange: Exchange): Promise<void> {
   const attempt = idempotencyKeyOf(exchange, 'flotilla-attempt-id')
   exchange.mayHaveWritten = firstWrite !== undefined
   if (attempt !== undefined && firstWrite !== undefined) await claimAttempt(exchange, attempt, firstWrite.key)
-  const response = await exchange.services.router.txn(request, {
-    idempotencyKey,
-    revisions,
-    tokenName: exchange.grant?.name,
-    authority: exchange.authority,
-    timeoutMs: exchange.remainingMs,
-    trace: exchange.span?.context,
-    witness: exchange,
-    signal: exchange.signal,
-    memory: exchange.memory,
-  })
+  const response = await exchange.services.router.txn(
+    request,
+    exchange.callOptions({
+      idempotencyKey,
+      revisions,
+      trace: exchange.span?.context,
+      witness: exchange,
+      signal: exchange.signal,
+      memory: exchange.memory,
+    }),
+  )
   const { succeeded } = response
   let bytes = 0
   for (const result of response.results) bytes += valueBytesOf(result)
