@@ -36,6 +36,11 @@ export function matchesName(recorded: string | undefined, name: string | undefin
   return name === undefined || [undefined, name, STANDALONE].includes(recorded)
 }
 
+/** Returns whether one of `names` is the cluster's. Unrelated standalone stores share a name, so theirs does not count. */
+export function isNamesake(names: readonly string[], { name }: Cluster): boolean {
+  return name !== undefined && name !== STANDALONE && names.includes(name)
+}
+
 export async function identifyCluster(session: Session, untilMs?: number): Promise<Cluster> {
   type Document = { identity?: string; name?: string; incarnations: string[] }
   try {

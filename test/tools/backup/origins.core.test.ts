@@ -89,7 +89,27 @@ test('a repository of several clusters', async (t) => {
       assert.equal(await chosen('prod:n', ...flags), EXIT.precondition)
     const { clusterId } = JSON.parse((await on('prod:n', 'backup-list')).stdout).backups[0]
     assert.deepEqual(await chosen('prod:n', '--from-cluster', clusterId), ['second', 'foreign'])
-    assert.match((await on('prod:x', 'restore', ['--overwrite'])).stderr, /from a different cluster; name it/)
+    assert.match((await on('prod:x', 'restore', ['--overwrite'])).stderr, /use --from-cluster b$/m)
+  })
+
+  await t.test('suggests the predecessor of the same name, but no unrelated standalone store', async (t) => {
+    const store = await startFlotilla(t)
+    const { on, backup, chosen } = await setUp(t, store, temporaryDirectory(t))
+    const hintFor = async (cluster: string) => {
+      const restored = await on(cluster, 'restore', ['--overwrite'])
+      assertExit(restored, 0)
+      return /keys from cluster (\S+) .* --from-cluster (\S+)$/m.exec(restored.stderr)?.slice(1)
+    }
+    await backup('prod:a', 'lost')
+    await backup('staging:s', 'staging')
+    await store.delete('key')
+    for (const cluster of ['prod:n', 'renamed:r']) assertExit(await on(cluster, 'backup'), 0)
+    assert.deepEqual(await hintFor('prod:n'), ['prod', 'a'])
+    assert.deepEqual(await hintFor('renamed:r'), ['staging', 's'])
+    assert.deepEqual(await chosen('prod:n', '--from-cluster', 'a'), ['lost', 'foreign'])
+    await backup('embedded:e', 'one')
+    await backup('embedded:f', 'other')
+    assert.equal(await hintFor('embedded:e'), undefined)
   })
 
   await t.test('does not choose by name beside a cluster whose name is unknown', async (t) => {

@@ -1,7 +1,6 @@
 /** The options and warnings with which `restore` and `backup-diff` choose their records. */
 import { bytesToLatin1 } from '../../../src/base/index.ts'
 import { type Catalog, chooseSource, type Source } from '../../backup/catalog.ts'
-import type { Complete } from '../../backup/folders.ts'
 import { isEmptyBackup } from '../../backup/manifest.ts'
 import { idOf, type Origin, Origins, type Provenance } from '../../backup/origins.ts'
 import { Selection } from '../../backup/restore/selection.ts'
@@ -16,7 +15,7 @@ import {
   write,
 } from '../../cli/index.ts'
 import { withRetries } from '../../cli/retry.ts'
-import { type Cluster, identifyCluster, matchesName } from '../../transfer/identity.ts'
+import { type Cluster, identifyCluster, isNamesake, matchesName } from '../../transfer/identity.ts'
 
 export const AT_HELP = 'use the newest restore point up to this time or age, such as 2026-01-31T12:00:00Z or 15m'
 export const FROM_CLUSTER_HELP = "use the backups of the cluster with this name or id, instead of the target's own"
@@ -44,8 +43,8 @@ export interface Choice {
   readonly source: Source
   /** The backups and points of the source's cluster. */
   readonly catalog: Catalog
-  /** The newest backup with keys of another cluster, if the repository has one. */
-  readonly alternative: Complete | undefined
+  /** Names a backup of another cluster that the target may have replaced. */
+  readonly predecessorHint: string | undefined
 }
 
 /**
@@ -77,10 +76,32 @@ export async function chooseFor(
   for (const { error } of whole.unreadable) await write(session.context.stderr, `warning: ${error.message}\n`)
   const doubt = doubtAbout(provenanceOf(source), origins, target)
   if (doubt !== undefined) await say(`warning: the backup as of ${source.takenAt} ${doubt}`)
-  const alternative = whole.finished.findLast(
-    ({ manifest }) => !isEmptyBackup(manifest) && others.some((other) => other === origins.of(manifest)),
+  return { source, catalog, predecessorHint: hintAtPredecessor(whole, origins, others, target, source) }
+}
+
+/**
+ * The target's own backup is the wrong choice if it was taken after the cluster had been bootstrapped again. A cluster
+ * of the same name suggests that. Any other is mentioned only if the chosen backup is empty.
+ */
+function hintAtPredecessor(
+  { finished }: Catalog,
+  origins: Origins,
+  others: readonly Origin[],
+  target: Cluster,
+  source: Source,
+): string | undefined {
+  const populated = finished.flatMap(({ backup, manifest }) => {
+    const origin = others.find((other) => other === origins.of(manifest))
+    return origin === undefined || isEmptyBackup(manifest) ? [] : [{ backup, manifest, origin }]
+  })
+  const namesake = populated.findLast(({ origin }) => isNamesake(origin.names, target))
+  const found = namesake ?? (isEmptyBackup(source.manifest) ? populated.at(-1) : undefined)
+  if (found === undefined) return undefined
+  const { backup, manifest, origin } = found
+  const flag = `--from-cluster ${shellWord(idOf({ cluster: origin.ids }) ?? '')}`
+  return printable(
+    `${backup.location} has ${manifest.keys} keys from ${describe(origin)}; to restore that cluster instead, use ${flag}`,
   )
-  return { source, catalog, alternative }
 }
 
 /** Returns undefined if no backup records a cluster. */

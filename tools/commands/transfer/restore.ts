@@ -3,7 +3,6 @@
 import { type Command, Option } from 'commander'
 import { latin1ToBytes, utf8Decode } from '../../../src/base/index.ts'
 import { readCatalog, type Source } from '../../backup/catalog.ts'
-import type { Complete } from '../../backup/folders.ts'
 import { timeOf } from '../../backup/log/log.ts'
 import { isEmptyBackup } from '../../backup/manifest.ts'
 import { lastPopulatedPoint } from '../../backup/restore/last-populated-point.ts'
@@ -27,7 +26,6 @@ import {
   write,
 } from '../../cli/index.ts'
 import { CONCURRENCY_DEFAULT, parseConcurrency } from '../../transfer/bulk/parallel.ts'
-import { matchesName } from '../../transfer/identity.ts'
 import { jsonKeyOf } from '../../transfer/keys.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { AT_HELP, type Choice, chooseFor, FROM_CLUSTER_HELP, type SourceFlags, selectionOf } from './backup-source.ts'
@@ -93,12 +91,11 @@ async function restore(session: Session, location: string, flags: RestoreFlags):
   const checkpoints = (ifAbsent: boolean) => checkpointsOf(whole, selection, ifAbsent, context.env)
   const begun = isPinned ? await latestProgress(checkpoints(flags.ifAbsent === true)) : undefined
   const choice = await chooseFor(session, whole, flags, atMs, begun && Date.parse(begun.takenAt))
-  const { source, catalog } = choice
+  const { source, catalog, predecessorHint } = choice
   if (atMs !== undefined || source.replay !== undefined || source.backup !== catalog.finished.at(-1)?.backup)
     await write(context.stderr, `using the restore point ${source.takenAt}\n`)
-  // The cluster's own backup is the wrong choice if it was taken after the cluster had been bootstrapped again.
-  if (flags.fromCluster === undefined && mayBePredecessor(choice))
-    await suggestBackup(context.stderr, choice.alternative, ' from a different cluster')
+  if (flags.fromCluster === undefined && predecessorHint !== undefined)
+    await write(context.stderr, `warning: ${predecessorHint}\n`)
   const restored = await restoreBackup(session, {
     source,
     selection,
@@ -205,10 +202,9 @@ async function warnEmpty({ stderr }: Context, { catalog, source }: Choice, selec
     await warn(
       `${replay === undefined ? location : `the restore point ${takenAt}`} is empty, so no keys will be restored`,
     )
-    await suggestBackup(
-      stderr,
-      catalog.finished.findLast((each) => !isEmptyBackup(each.manifest)),
-    )
+    const other = catalog.finished.findLast((each) => !isEmptyBackup(each.manifest))
+    if (other !== undefined)
+      await warn(`${other.backup.location} has ${other.manifest.keys} keys; name it to restore it instead`)
   } else await warn(`no key had the prefix ${displayKey(selection.prefix)} at ${takenAt}`)
   const earlier = catalog.points.filter(({ sequence, timeMs }) =>
     replay === undefined ? timeMs <= Date.parse(takenAt) : sequence < replay.point.sequence,
@@ -220,16 +216,4 @@ async function warnEmpty({ stderr }: Context, { catalog, source }: Choice, selec
     if (!(error instanceof CliError)) throw error
     await warn(`the search for an earlier point with keys failed: ${error.message}`)
   }
-}
-
-function mayBePredecessor({ source: { manifest }, alternative }: Choice): boolean {
-  return isEmptyBackup(manifest) || matchesName(alternative?.manifest.clusterName, manifest.clusterName)
-}
-
-async function suggestBackup(stderr: Context['stderr'], other: Complete | undefined, origin = ''): Promise<void> {
-  if (other === undefined) return
-  await write(
-    stderr,
-    `warning: ${other.backup.location} has ${other.manifest.keys} keys${origin}; name it to restore it instead\n`,
-  )
 }
