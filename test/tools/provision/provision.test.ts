@@ -231,6 +231,17 @@ test('further names follow the host in each certificate, and later commands reme
   for (const renewed of [`${out}-1`, `${out}-2`]) assert.equal(namesIn(renewed, 's1'), '10.0.0.1, lb.example, x, y')
 })
 
+test('repeated lists of hosts and names accumulate', async (t) => {
+  const out = path.join(temporaryDirectory(t), 'out')
+  await run(['cluster', 'init', '--hosts', 'h1,h2', '--hosts', 'h3', '--out', out, '--names', 'a,b', '--names', 'c'])
+  assert.equal(namesIn(out, 's3'), 'h3, a, b, c')
+  await run(['cluster', 'add-host', out, 'h4', '--names', 'd', '--names', 'e'])
+  assert.equal(namesIn(out, 's4'), 'h4, a, b, c, d, e')
+  const changes = ['--names', 'f', '--names', 'g', '--remove-names', 'a', '--remove-names', 'd']
+  await run(['cluster', 'renew', out, '--out', `${out}-1`, ...changes])
+  assert.equal(namesIn(`${out}-1`, 's1'), 'h1, b, c, e, f, g')
+})
+
 test("a further name is never a host, so that no certificate is valid for another host's broker", async (t) => {
   const parent = temporaryDirectory(t)
   const out = path.join(parent, 'out')

@@ -14,9 +14,12 @@ type InitFlags = Readonly<Record<'hosts' | 'out' | 'cluster' | 'gatewayPort' | '
 type RenewFlags = { readonly out: string; readonly names?: string; readonly removeNames?: string }
 
 const DAYS = ['--days <n>', 'lifetime of the certificates, in days', '730'] as const
+const joined = (list: string, earlier: string | undefined): string =>
+  earlier === undefined ? list : `${earlier},${list}`
 const NAMES = [
   '--names <names>',
   "add DNS names or IP addresses, such as a load balancer's, to the gateways' certificates; separated by commas, and remembered",
+  joined,
 ] as const
 const DAYS_MAX = 3650
 const PORT_MAX = 65_535
@@ -27,7 +30,7 @@ export function addCluster(parent: Command, registry: Registry): void {
   cluster
     .command('init')
     .description('write a CA, an admin token, and a folder for each host')
-    .requiredOption('--hosts <hosts>', 'three or more DNS names or IP addresses, separated by commas')
+    .requiredOption('--hosts <hosts>', 'three or more DNS names or IP addresses, separated by commas', joined)
     .requiredOption('--out <path>', 'the folder to create')
     .option('--cluster <id>', 'cluster id', 'production')
     .option('--join', 'grow the directory of an openStore on the first host, instead of creating an empty cluster')
@@ -84,7 +87,7 @@ export function addCluster(parent: Command, registry: Registry): void {
     .argument(...FOLDER)
     .requiredOption('--out <path>', 'the folder to create')
     .option(...NAMES)
-    .option('--remove-names <names>', 'remove names that --names has added')
+    .option('--remove-names <names>', 'remove names that --names has added', joined)
     .option(...DAYS)
     .addHelpText(
       'after',
