@@ -1,5 +1,5 @@
 import type { Logger } from '../base/index.ts'
-import { type Broker, BrokerListenError, startBroker } from '../broker/index.ts'
+import { type Broker, BrokerListenError, isListening, startBroker } from '../broker/index.ts'
 import { invalidArgument } from '../client/index.ts'
 import { authenticatesClients, type Config, embeddedAddress, embeddedCredentials } from '../config/index.ts'
 import {
@@ -84,6 +84,13 @@ async function hostBroker({ transport, gateway }: Config, logger: Logger): Promi
   const address = embeddedAddress(transport)
   if (address === undefined) return undefined
   const auth = embeddedCredentials(transport)
+  if (auth === undefined && authenticatesClients(gateway)) {
+    // Binding the address would show that it is free too, but would let clients connect.
+    if (transport.embedded === 'auto' && (await isListening(address.host, address.port))) return undefined
+    throw invalidArgument(
+      `transport.token must be set, because clients of the embedded broker on port ${address.port} would bypass the gateway's authentication; give every store and native client the same secret`,
+    )
+  }
   let broker: Broker
   try {
     broker = await startBroker({
@@ -98,13 +105,6 @@ async function hostBroker({ transport, gateway }: Config, logger: Logger): Promi
     const isTaken = error instanceof BrokerListenError && error.code === 'ADDRESS_IN_USE'
     if (transport.embedded === 'auto' && isTaken) return undefined
     throw error
-  }
-  // Only binding the address shows that it is free. The broker has not accepted a connection yet.
-  if (auth === undefined && authenticatesClients(gateway)) {
-    await broker.stop()
-    throw invalidArgument(
-      `transport.token must be set, because clients of the embedded broker at ${broker.url} would bypass the gateway's authentication; give every store and native client the same secret`,
-    )
   }
   logger.log('info', `hosting the embedded broker at ${broker.url}`)
   return broker

@@ -1,6 +1,7 @@
 /** A store that authenticates its clients hosts no open broker, and reports one that it uses. */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
+import { Server } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { startBroker } from '../../src/broker/index.ts'
 import { loadConfig } from '../../src/config/index.ts'
@@ -10,6 +11,7 @@ import { type Reload, startGatewayProcess, startNode } from '../../src/node/inde
 import { Authority } from '../../tools/dev/cluster/certificate-authority.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { freePort } from '../../tools/dev/cluster/ports.ts'
+import { run } from '../support/cli/run.ts'
 
 type Flags = Readonly<Record<string, string>>
 
@@ -63,6 +65,23 @@ test('a store with tokens or client certificates refuses to start an open broker
     { ...TOKENS, 'transport.clusterKey': 'k'.repeat(32) },
   ])
     await assert.rejects(start(t, broker, flags), { code: 'INVALID_ARGUMENT', message: /^transport\.token / })
+})
+
+test('the refusal is an invalid configuration, and nothing listens before it', async (t) => {
+  const broker = await freeAddress()
+  const listen = t.mock.method(Server.prototype, 'listen')
+  for (const embedded of ['auto', 'true']) {
+    const settings = {
+      ...TOKENS,
+      'storage.engine': 'memory',
+      'transport.servers': broker,
+      'transport.embedded': embedded,
+    }
+    const words = Object.entries(settings).flatMap(([name, value]) => ['--set', `${name}=${value}`])
+    const { exitCode, stderr } = await run(['start', '--set', 'gateway.listen=127.0.0.1:0', ...words])
+    assert.match(stderr, /transport\.token must be set/)
+    assert.deepEqual([exitCode, listen.mock.callCount()], [2, 0])
+  }
 })
 
 test('the embedded broker requires the credentials of the settings or of the address', async (t) => {

@@ -151,6 +151,9 @@ function startError({ command }: ServerKind, config: Config): (error: unknown) =
     if (!(error instanceof Error) || isProgrammerError(error)) throw error
     const listening = config.gateway.listen.text
     switch (codeOf(error)) {
+      case 'INVALID_ARGUMENT':
+        // Starting again would not help, so a supervisor must not retry.
+        throw new CliError(EXIT.usage, 'INVALID_ARGUMENT', error.message)
       case 'EADDRINUSE':
         throw new CliError(EXIT.failed, 'UNAVAILABLE', `gateway.listen ${listening} is in use by another process`, [
           `flotilla ${command} -c FILE --set gateway.listen=127.0.0.1:PORT`,
