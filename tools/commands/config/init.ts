@@ -259,12 +259,16 @@ function resultOf(
     secret: hasSecrets,
     store: config.store.id,
     address: config.gateway.listen.text,
-    warnings: warnings.map(withFlagNames),
+    warnings: warnings.map(withFlagNames).map(withCredentialsFlag),
     next: `${program} start -c ${shellWord(file)}`,
     others: commands.map((words) => `${program} init ${words}`),
     notes,
     ...(isDryRun ? { content: text } : {}),
   }
+}
+
+function withCredentialsFlag(warning: string): string {
+  return /^transport\.token\b/.test(warning) ? `${warning}, or copy it with --credentials-from FILE` : warning
 }
 
 function report({ file, next, others, notes }: Initialized, config: Config): string {

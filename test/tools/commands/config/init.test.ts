@@ -251,7 +251,7 @@ test('a store with tokens gets a broker token, which the commands for the other 
 
   await init('other')
   assert.notEqual(tokenOf('other'), token)
-  assert.match((await init('joining', '--join')).stderr, /^warning: .*transport\.token/)
+  assert.match((await init('joining', '--join')).stderr, /^warning: .*transport\.token.*--credentials-from/)
   await init('external', '--embedded', 'false')
   await init('named', '--set', 'transport.user=u', '--set', 'transport.password=p')
   assert.deepEqual(['joining', 'external', 'named'].map(tokenOf), [undefined, undefined, undefined])
