@@ -31,10 +31,8 @@ for (const signal of Object.keys(SIGNAL_EXIT_CODES) as Signal[]) process.on(sign
 process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'))
 
 let outlivesReaders = false
-process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-  // EPIPE means that the reader, such as `head`, has finished. `write` reports other errors to its caller.
-  if (error.code === 'EPIPE' && !outlivesReaders) process.exit(0)
-})
+// The writer receives the error through its callback. Exiting here would hide the command's own exit code.
+process.stdout.on('error', () => {})
 // Ignore errors on stderr: a store must keep running if its log collector dies.
 process.stderr.on('error', () => {})
 /** Completes each write at once, so that a stalled collector delays no start, reload or fatal exit. */

@@ -10,6 +10,7 @@ import {
   type Context,
   EXIT,
   printable,
+  ReaderFinished,
   rejectShellPath,
   UsageError,
   wrapFor,
@@ -164,7 +165,7 @@ export async function runProgram(words: readonly string[], context: Context): Pr
       .parseAsync(completeWait(isolateBenchArguments(words, program)), { from: 'user' })
       .finally(() => Promise.all(printed))
   } catch (error) {
-    registry.exitCode = await handleError(error, program, words, context)
+    if (!(error instanceof ReaderFinished)) registry.exitCode = await handleError(error, program, words, context)
   }
   return registry.exitCode
 }

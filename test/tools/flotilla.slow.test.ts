@@ -3,9 +3,11 @@ import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
+import path from 'node:path'
 import { after, before, beforeEach, test } from 'node:test'
 import { type FakeGateway, sendJson, startFakeGateway } from '../support/cli/fake-gateway.ts'
 import { FLOTILLA } from '../support/places.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 let gateway: FakeGateway
 
@@ -72,6 +74,44 @@ test('exits quietly when the reader closes the pipe', async () => {
   child.stdout?.once('data', () => child.stdout?.destroy())
   const { code, stderr } = await ended(child)
   assert.deepEqual([code, stderr], [0, ''])
+})
+
+test('a closed pipe hides neither an interruption nor a failure', async (t) => {
+  const closePipes = ({ stdout, stderr }: ChildProcess) => {
+    for (const pipe of [stdout, stderr]) pipe?.destroy()
+  }
+  const exporting = start('export', '--file', path.join(temporaryDirectory(t), 'partial'))
+  let pages = 0
+  gateway.misbehaviour = ({ method, url }, response) => {
+    if (method !== 'GET' || !/^\/kv(\?|$)/.test(url)) return false
+    // This is what `execFile` does at its timeout.
+    if (++pages === 2) {
+      closePipes(exporting)
+      exporting.kill('SIGTERM')
+    }
+    sendJson(response, 200, {
+      items: [{ key: `k${pages}`, value: '', encoding: 'utf8', revision: 1 }],
+      next: `${pages}`,
+    })
+    return true
+  }
+  assert.equal((await ended(exporting)).code, 130)
+  gateway.misbehaviour = undefined
+  const failing = start('get', 'nothing')
+  closePipes(failing)
+  assert.equal((await ended(failing)).code, 3)
+})
+
+test('a script runs to its end after the reader has closed the pipe', async () => {
+  gateway.misbehaviour = ({ url }, response) => {
+    if (url === '/version') sendJson(response, 200, { store: 's1' })
+    return url === '/version'
+  }
+  const child = start('shell')
+  child.stdout?.destroy()
+  child.stdin?.end('put first 1\nscan -o ndjson\nput last 1\n')
+  const { code, stderr } = await ended(child)
+  assert.deepEqual([code, gateway.records.has('last')], [0, true], stderr)
 })
 
 test('Ctrl-C exits with 130', async () => {

@@ -15,7 +15,7 @@ export interface Context {
   readonly self: { readonly argv: readonly string[]; readonly command: string }
   /** Installs a signal handler. Until then, signals terminate the process. */
   readonly onSignal: (handler: (signal: Signal) => void) => void
-  /** Keeps a server running after its output pipe closes, and keeps a stalled log reader from blocking it. */
+  /** Keeps a stalled log reader from blocking a server. */
   readonly outliveReaders: () => void
   /** Exits immediately. */
   readonly exit: (exitCode: number) => void
@@ -23,16 +23,30 @@ export interface Context {
 
 const STDERR = 2
 
+/** Ends a command without an error, because the reader of its result, such as `head`, has finished. */
+export class ReaderFinished extends Error {}
+
 /**
  * Writes with backpressure, so that long output does not accumulate in memory. Rejects with `CliError` on failure,
- * except on standard error, where the failure could not be reported.
+ * except on standard error, where the failure could not be reported. Output to a closed pipe is discarded, so that the
+ * command completes its work and exits with its own code.
  */
-export function write(stream: Writable, data: string | Uint8Array): Promise<void> {
+export async function write(stream: Writable, data: string | Uint8Array): Promise<void> {
+  await deliver(stream, data)
+}
+
+/** Like `write`, but rejects with `ReaderFinished` at a closed pipe. Only for a command whose sole result is its output. */
+export async function writeOrEnd(stream: Writable, data: string | Uint8Array): Promise<void> {
+  if (!(await deliver(stream, data))) throw new ReaderFinished()
+}
+
+/** Resolves to false if the data was discarded. */
+function deliver(stream: Writable, data: string | Uint8Array): Promise<boolean> {
   return new Promise((resolve, reject) => {
     stream.write(data, (error) => {
-      if (!(error instanceof Error) || (stream as { readonly fd?: number }).fd === STDERR) resolve()
-      // A closed pipe terminates the process silently.
-      else if (fileFailureCode(error) !== 'EPIPE') reject(fileError('written', 'standard output', error))
+      if (!(error instanceof Error)) resolve(true)
+      else if ((stream as { readonly fd?: number }).fd === STDERR || fileFailureCode(error) === 'EPIPE') resolve(false)
+      else reject(fileError('written', 'standard output', error))
     })
   })
 }

@@ -3,7 +3,7 @@
 export { shellWord } from '../../src/base/index.ts'
 export { CliError, EXIT, type ExitCode, UsageError } from './cli-error.ts'
 export { confirm, confirmOnTerminal } from './confirm.ts'
-export { type Context, isColoured, type Signal, write } from './context.ts'
+export { type Context, isColoured, ReaderFinished, type Signal, write, writeOrEnd } from './context.ts'
 export { callData, type DataOptions } from './data.ts'
 export { type StreamedEvent, streamEvents } from './event-stream.ts'
 export { asFileError, fileError, rejectShellPath } from './file-error.ts'

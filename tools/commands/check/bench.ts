@@ -80,8 +80,9 @@ async function runBench(words: readonly string[], command: Command, context: Con
     },
   })
   context.onSignal((signal) => child.kill(signal))
-  child.stdout?.pipe(stdout, { end: false })
-  child.stderr?.pipe(stderr, { end: false })
+  // A closed pipe must not block the child, so its further output is discarded.
+  child.stdout?.pipe(stdout, { end: false }).once('error', () => child.stdout?.resume())
+  child.stderr?.pipe(stderr, { end: false }).once('error', () => child.stderr?.resume())
   return await new Promise((resolve, reject) => {
     child.once('error', reject)
     child.once('close', (code) => resolve((code ?? EXIT.failed) as ExitCode))

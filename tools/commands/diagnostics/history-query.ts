@@ -11,6 +11,7 @@ import {
   type StreamedEvent,
   streamEvents,
   write,
+  writeOrEnd,
 } from '../../cli/index.ts'
 import { asTransient } from '../../cli/retry.ts'
 
@@ -88,7 +89,7 @@ async function streamOnce<Item>(
     if (event.type === 'warning') await warn(session, JSON.parse(event.data).warning)
     if (event.id === undefined) continue
     const text = print(JSON.parse(event.data) as Item, event)
-    if (text !== undefined) await write(session.context.stdout, `${text}\n`)
+    if (text !== undefined) await writeOrEnd(session.context.stdout, `${text}\n`)
     last.id = event.id
     if (isEnough()) return
   }

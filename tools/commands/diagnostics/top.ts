@@ -21,6 +21,7 @@ import {
   shortDuration,
   UsageError,
   write,
+  writeOrEnd,
 } from '../../cli/index.ts'
 import type { Older } from '../../cli/older.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
@@ -102,7 +103,7 @@ async function printSamples(
   if (session.format === 'csv') throw new UsageError('top does not support csv output; use flotilla store ls -o csv')
   for (let number = 0; number < count; number++) {
     if (number > 0) await sleep(session.context.clock, intervalMs)
-    await write(session.context.stdout, `${JSON.stringify(await takeSample(session, weight))}\n`)
+    await writeOrEnd(session.context.stdout, `${JSON.stringify(await takeSample(session, weight))}\n`)
   }
 }
 

@@ -7,7 +7,15 @@ import type { Command } from 'commander'
 import { bytesToLatin1, intersectRanges } from '../../../src/base/index.ts'
 import type { EntryDocument } from '../../../src/gateway/documents/index.ts'
 import type { KeySpan } from '../../../src/protocol/index.ts'
-import { argumentBytes, csvHeader, csvLine, formatTable, parseWhole, type Session, write } from '../../cli/index.ts'
+import {
+  argumentBytes,
+  csvHeader,
+  csvLine,
+  formatTable,
+  parseWhole,
+  type Session,
+  writeOrEnd,
+} from '../../cli/index.ts'
 import { spanOf } from '../../transfer/keys.ts'
 import { type ScanOptions, scanPages } from '../../transfer/scan.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
@@ -94,15 +102,15 @@ async function scan(session: Session, options: ScanOptions): Promise<void> {
         items.push(...page.items)
         break
       case 'ndjson':
-        await write(stdout, page.items.map((item) => `${JSON.stringify(item)}\n`).join(''))
+        await writeOrEnd(stdout, page.items.map((item) => `${JSON.stringify(item)}\n`).join(''))
         break
       case 'csv': {
         const header = isFirst ? `${csvHeader(columns)}\n` : ''
-        await write(stdout, header + page.items.map((item) => `${csvLine(item, columns)}\n`).join(''))
+        await writeOrEnd(stdout, header + page.items.map((item) => `${csvLine(item, columns)}\n`).join(''))
         break
       }
       case 'raw':
-        await write(stdout, `${Buffer.from(page.raw)}\n`)
+        await writeOrEnd(stdout, `${Buffer.from(page.raw)}\n`)
         break
     }
     isFirst = false
@@ -110,6 +118,6 @@ async function scan(session: Session, options: ScanOptions): Promise<void> {
   if (session.format === 'json') {
     await session.print({ document: { items, next: cursor }, items, columns, table: () => '', raw: '' })
   } else if (session.format === 'table') {
-    await write(stdout, items.length === 0 ? 'no keys\n' : `${formatTable(items, entryTableColumns(keysOnly))}\n`)
+    await writeOrEnd(stdout, items.length === 0 ? 'no keys\n' : `${formatTable(items, entryTableColumns(keysOnly))}\n`)
   }
 }

@@ -4,7 +4,7 @@ import type { Command } from 'commander'
 import { formatOfFile } from '../../backup/manifest.ts'
 import { blocksAndGapsOf } from '../../backup/record-file.ts'
 import { openStorage } from '../../backup/storage/open-storage.ts'
-import { CliError, EXIT, write } from '../../cli/index.ts'
+import { CliError, EXIT, writeOrEnd } from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 
 export function addBackupCat(parent: Command, registry: Registry): void {
@@ -22,7 +22,7 @@ export function addBackupCat(parent: Command, registry: Registry): void {
           if (bytes.length === 0) corrupt.add(name)
           for await (const lines of blocksAndGapsOf(bytes, formatOfFile({ name }))) {
             if (lines === undefined) corrupt.add(name)
-            else await write(context.stdout, `${lines.join('\n')}\n`)
+            else await writeOrEnd(context.stdout, `${lines.join('\n')}\n`)
           }
         }
         if (corrupt.size === 0) return

@@ -20,6 +20,7 @@ import {
   printable,
   type Session,
   write,
+  writeOrEnd,
 } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
 import { isUserKey } from '../../transfer/keys.ts'
@@ -203,7 +204,7 @@ async function printDifferences(
   const flush = async (): Promise<void> => {
     if (text === '') return
     if (context.stdout.isTTY === true) await progress.clear()
-    await write(context.stdout, text)
+    await writeOrEnd(context.stdout, text)
     text = ''
   }
   try {

@@ -19,6 +19,7 @@ import {
   shellWord,
   UsageError,
   write,
+  writeOrEnd,
 } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
 import { boundsOfShard, dataShards, estimateKeys } from '../../cli/shard-ranges.ts'
@@ -104,7 +105,7 @@ async function exportToStream(session: Session, prefix: Uint8Array, exportAll: E
   await exportAll(session, prefix, {
     lastKey: undefined,
     append: (text) =>
-      write(stdout, text).catch((error: unknown) => {
+      writeOrEnd(stdout, text).catch((error: unknown) => {
         if (!(error instanceof CliError)) throw error
         const { exitCode, code, message } = error
         throw new CliError(exitCode, code, message, [`${resumeCommand(prefix, 'FILE')}    resume from a partial file`])
