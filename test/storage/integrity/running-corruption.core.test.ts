@@ -171,12 +171,28 @@ test('a get fails if the filter hides its key', async (t) => {
   await assert.rejects(store.getMany([HIT]), isDamaged)
 })
 
-test('an index that points beyond its file is corruption, not a failure of the disk', async (t) => {
-  const { store, directory } = await running(t, 'none', ['new'])
-  const { file, offset } = blockWith(directory, valueFor(1_000, 'new'))
-  flipBit(file, fs.readFileSync(file).lastIndexOf(encodeVarint(offset)) + encodeVarint(offset).length - 1, 6)
-  await assert.rejects(store.getMany([HIT]), isDamaged)
-  await assert.rejects(store.scan({ ...PAGE, start: HIT, end: `${HIT}\0` }), isDamaged)
+for (const kind of ['get', 'scan']) {
+  test(`an index that points beyond its file is corruption to a ${kind}, even if it was just verified`, async (t) => {
+    const { store, directory } = await running(t, 'none', ['new'])
+    await store.getMany(KEYS)
+    const { file, offset } = blockWith(directory, valueFor(1_000, 'new'))
+    flipBit(file, fs.readFileSync(file).lastIndexOf(encodeVarint(offset)) + encodeVarint(offset).length - 1, 6)
+    const read = kind === 'get' ? store.getMany([HIT]) : store.scan({ ...PAGE, start: HIT, end: `${HIT}\0` })
+    await assert.rejects(read, isDamaged)
+  })
+}
+
+test('without its MANIFEST, the store reads on and keeps no compacted table', async (t) => {
+  const { store, engine, directory } = await running(t, 'none')
+  const open = t.mock.method(fs.promises, 'open')
+  await store.getMany([HIT])
+  const level = path.join(directory, 'level')
+  for (const name of fs.readdirSync(level)) if (name.startsWith('MANIFEST')) fs.rmSync(path.join(level, name))
+  await engine.compact(DATA_RANGE)
+  assert.deepEqual((await store.getMany([keyOf(500)])).map(text), [valueFor(500, 'new')])
+  const handles = await Promise.all(open.mock.calls.map(({ result }) => result?.catch(() => undefined)))
+  assert.deepEqual(handles.filter((handle) => handle !== undefined && handle.fd >= 0).length, 0)
+  assert.deepEqual(fs.readdirSync(path.join(directory, 'level.unverified')), [])
 })
 
 test('a nearly full disk has no links to the inputs of a compaction, unless they are corrupt', async (t) => {

@@ -5,6 +5,7 @@
  */
 import type { Clock, Timer } from '../../../base/index.ts'
 import { diskSpaceOf } from '../../disk/disk-space.ts'
+import { LEVEL_0_TABLES_MAX } from './compaction-space.ts'
 import type { LiveTable } from './manifest.ts'
 import { checkTable, URGENT_STEP_BYTES } from './table-check.ts'
 import type { TableSet } from './table-set.ts'
@@ -27,8 +28,9 @@ export class EarlyChecks {
     this.#trustMs = trustMs
   }
 
-  get isRunning(): boolean {
-    return this.#running.size > 0
+  /** Checks levels 0 and 1 if their merge is due or running. */
+  expectMerge(): void {
+    if (this.#running.size === 0 && !this.#isClosed) void this.expect(this.#tables.topLevels(LEVEL_0_TABLES_MAX))
   }
 
   /** Never rejects. A table that is corrupt or cannot be read keeps its link. */
@@ -59,7 +61,7 @@ export class EarlyChecks {
   async #unlink(table: LiveTable): Promise<void> {
     const restore = (): void => {
       this.#unlinked.delete(table.number)
-      void this.#tables.relink(table)
+      void this.#tables.relink(table).then(() => this.expectMerge())
     }
     this.#unlinked.get(table.number)?.cancel()
     this.#unlinked.set(table.number, this.#clock.after(this.#trustMs, restore))

@@ -39,4 +39,8 @@ export class OpenTables {
     this.#files.delete(path)
     await file?.then((handle) => handle.close()).catch(() => {})
   }
+
+  async closeAll(): Promise<void> {
+    await Promise.all([...this.#files.keys()].map((path) => this.close(path)))
+  }
 }

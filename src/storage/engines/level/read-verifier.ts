@@ -48,8 +48,8 @@ const CACHE_BYTES = 128 * 1024 * 1024
 /** A failed read stops the store, so a check waits this long for a free file descriptor. */
 const DESCRIPTOR_WAIT = { delayMs: 50, attemptsMax: 600 }
 
-/** Rejects with DAMAGED if a completed read of these keys and ranges may be wrong. */
-export type ReadCheck = (read: readonly (EngineKey | EngineRange)[]) => Promise<void>
+/** Rejects with DAMAGED if a completed read of these keys and ranges may be wrong. After a failed read, it trusts no earlier check. */
+export type ReadCheck = (read: readonly (EngineKey | EngineRange)[], hasFailed?: boolean) => Promise<void>
 
 export interface VerifierEvents extends Omit<TableEvents, 'compacted'> {
   /** A read has met a defect in a live table. */
@@ -122,8 +122,7 @@ export class ReadVerifier {
       truncated: events.truncated,
       compacted: (tables) => this.#checkInputs(tables),
       changed: (numbers, manifest) => {
-        const merge = numbers.size > 0 && !this.#early.isRunning ? this.tables.topLevels(LEVEL_0_TABLES_MAX) : []
-        if (merge.length > 0) void this.#early.expect(merge)
+        if (numbers.size > 0) this.#early.expectMerge()
         events.changed(numbers, manifest)
       },
     })
@@ -153,7 +152,10 @@ export class ReadVerifier {
   /** Call it when a read or snapshot starts. */
   begin(): ReadCheck {
     const startedAt = this.#lifted
-    return (read) => this.#verify(read, startedAt)
+    return (read, hasFailed = false) => {
+      if (hasFailed) for (const each of read) this.tables.overlapping(dependencyOf(each), (table) => this.forget(table))
+      return this.#verify(read, startedAt)
+    }
   }
 
   /** Fails the reads of a range that are running, or that start before `contained` resolves. */
@@ -182,7 +184,7 @@ export class ReadVerifier {
   /** The engine must be closed. Only the links of corrupt inputs remain, for the next start. */
   async close(): Promise<void> {
     this.#isClosed = true
-    await Promise.all([...this.#verified.values()].map(({ file }) => this.#files.close(file)))
+    await this.#files.closeAll()
     await this.#early.close()
     await this.tables.stop()
     for (const { checked } of [...this.#compactions]) await checked
@@ -191,7 +193,9 @@ export class ReadVerifier {
   }
 
   async #verify(read: readonly (EngineKey | EngineRange)[], startedAt: number): Promise<void> {
-    await whenDescriptorsAllow(() => this.tables.catchUp())
+    await this.#whenDescriptorsAllow(() => this.tables.catchUp())
+    // The compactions are unknown then, and an open file would keep the space of their inputs.
+    if (this.tables.isAbandoned) await this.#files.closeAll()
     const touched = new Map<LiveTable, Dependency[]>()
     const touch = (table: LiveTable, dependency: Dependency): void => {
       const dependencies = touched.get(table)
@@ -268,7 +272,7 @@ export class ReadVerifier {
     if (flags[block] === 1) return
     const offset = index.offsetOf(block)
     // Only the files of cached entries are ever closed.
-    const isCached = !this.#isClosed && this.#verified.get(table.number) === verified
+    const isCached = !this.#isClosed && !this.tables.isAbandoned && this.#verified.get(table.number) === verified
     if (isCached && (await this.#files.isSound(file, offset, index.offsetOf(block + 1) - offset))) flags[block] = 1
     else if (await this.#check(table, { index, select: () => [index.entry(block)] })) flags[block] = 1
   }
@@ -296,7 +300,7 @@ export class ReadVerifier {
       (await this.#defectsIn(tables.links.fileOf(table), table, options))
     if (defects?.length === 0) return true
     if (defects === undefined) {
-      await whenDescriptorsAllow(() => tables.refresh()).catch((error: unknown) => {
+      await this.#whenDescriptorsAllow(() => tables.refresh()).catch((error: unknown) => {
         if (!tables.isAbandoned) throw error
       })
       if (tables.isAbandoned || !tables.live.has(table.number)) return false
@@ -308,7 +312,21 @@ export class ReadVerifier {
   }
 
   #defectsIn(file: string, table: LiveTable, options: CheckOptions): Promise<readonly Defect[] | undefined> {
-    return whenDescriptorsAllow(() => checkTable(file, table, { ...options, stepBytes: URGENT_STEP_BYTES }))
+    return this.#whenDescriptorsAllow(() => checkTable(file, table, { ...options, stepBytes: URGENT_STEP_BYTES }))
+  }
+
+  async #whenDescriptorsAllow<Result>(run: () => Result): Promise<Awaited<Result>> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await run()
+      } catch (error) {
+        const cause = isError(error) ? (error.cause as NodeJS.ErrnoException | undefined) : undefined
+        if ((cause?.code !== 'EMFILE' && cause?.code !== 'ENFILE') || attempt === DESCRIPTOR_WAIT.attemptsMax)
+          throw error
+        await this.#files.closeAll()
+        await sleep(DESCRIPTOR_WAIT.delayMs)
+      }
+    }
   }
 
   #checkInputs(inputs: readonly LiveTable[]): void {
@@ -374,16 +392,4 @@ function unverifiedBlocks({ index, filter, blocks }: Verified, dependencies: rea
 
 function memoryBytesOf({ index, filter, blocks }: Verified): number {
   return index.memoryBytes + (filter?.length ?? 0) + blocks.length
-}
-
-async function whenDescriptorsAllow<Result>(run: () => Result): Promise<Awaited<Result>> {
-  for (let attempt = 1; ; attempt++) {
-    try {
-      return await run()
-    } catch (error) {
-      const cause = isError(error) ? (error.cause as NodeJS.ErrnoException | undefined) : undefined
-      if ((cause?.code !== 'EMFILE' && cause?.code !== 'ENFILE') || attempt === DESCRIPTOR_WAIT.attemptsMax) throw error
-      await sleep(DESCRIPTOR_WAIT.delayMs)
-    }
-  }
 }
