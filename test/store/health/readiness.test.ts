@@ -172,7 +172,10 @@ test('a store that is stopping or has a corrupt replica is not ready', async () 
   assert.deepEqual(readiness.reasons(), ['shard 7 is damaged on this store: a torn record'])
   const damaged = new Map([[7, 'a torn record']])
   const lonely = alone({ damaged, map: () => EMPTY_MAP, initialMembers: ['s1'] }).readiness.reasons()[0]
-  assert.match(lonely ?? '', /^shard 7 .* a torn record; unless other stores have joined, none has a copy, .* restore a backup/)
+  assert.match(
+    lonely ?? '',
+    /^shard 7 .* a torn record; unless other stores have joined, none has a copy, .* restore a backup/,
+  )
 })
 
 const FOLLOWS = { leaderStore: 's2' as string | undefined, isLeader: false, asOfMs: 1 }
