@@ -303,8 +303,11 @@ test("a peer's time raises only the upper bound, and only until the next update 
   time.observe(10_000, time.requestedMs)
   time.observePeer(9_000)
   assert.deepEqual([time.low(), time.high()], [10_000, 10_000])
-  for (const _ of ['s2', 's3']) time.observePeer(HOUR_MS)
-  assert.deepEqual([time.low(), time.high()], [10_000, HOUR_MS])
+  for (const _ of ['s2', 's3']) time.observePeer(12_000)
+  assert.deepEqual([time.low(), time.high()], [10_000, 12_000])
+  // The peer's clock may have jumped, which must not extend a TTL by an hour.
+  time.observePeer(HOUR_MS)
+  assert.deepEqual([time.low(), time.high()], [10_000, undefined])
   time.observe(11_000, time.requestedMs)
   assert.deepEqual([time.low(), time.high()], [11_000, 11_000])
 })

@@ -116,7 +116,8 @@ test('bad arguments are usage errors, and write nothing', async (t) => {
     ['--days', '0'],
     ['--out', ''],
   ]) {
-    const ran = await run(['cluster', 'init', '--hosts', HOSTS, '--out', path.join(parent, 'out'), ...words])
+    const hosts = words.includes('--hosts') ? [] : ['--hosts', HOSTS]
+    const ran = await run(['cluster', 'init', ...hosts, '--out', path.join(parent, 'out'), ...words])
     assert.deepEqual([ran.exitCode, readdirSync(parent)], [2, []], words.join(' '))
   }
 })
