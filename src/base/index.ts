@@ -73,6 +73,7 @@ export {
   intersectRanges,
   isEmptyRange,
   type KeyRange,
+  rangeContains,
   rangesOverlap,
   sameRange,
   subtractRanges,

@@ -4,6 +4,10 @@ export interface KeyRange {
   readonly end: string | undefined
 }
 
+export function rangeContains({ start, end }: KeyRange, key: string): boolean {
+  return key >= start && (end === undefined || key < end)
+}
+
 /** An inverted range is empty too. */
 export function isEmptyRange({ start, end }: KeyRange): boolean {
   return end !== undefined && end <= start

@@ -1,5 +1,5 @@
 /** Validates an if/then/else transaction and converts it to the router's form. */
-import { LIMITS } from '../base/index.ts'
+import { LIMITS, rangeContains } from '../base/index.ts'
 import type { KvCheck } from '../machine/index.ts'
 import type { TxnCondition as RoutedCondition, TxnRequest as RoutedRequest } from '../router/index.ts'
 import { invalidArgument, toKey, toList, toOneRange, toValue } from './arguments.ts'
@@ -76,7 +76,7 @@ function toRangeCondition(condition: Extract<TxnCondition, { readonly holds: unk
   for (const item of toList(condition.holds, 'keys of a range', LIMITS.transactionFoundMax)) {
     const check = { key: toKey(item.key), revision: toRevision(item.revision) }
     const last = found.at(-1)?.key
-    const isInside = check.key >= start && (end === undefined || check.key < end)
+    const isInside = rangeContains({ start, end }, check.key)
     if (!isInside || (last !== undefined && check.key <= last) || check.revision === 0)
       throw invalidArgument('holds must list keys of the range in ascending order, with positive revisions')
     found.push(check)

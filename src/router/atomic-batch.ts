@@ -1,6 +1,6 @@
 /** Atomic batches. A batch within one shard is a single command; one that spans shards runs as a transaction. */
 import type { Shard } from '../../shard-map/index.ts'
-import { extended, present } from '../base/index.ts'
+import { extended, present, rangeContains } from '../base/index.ts'
 import type { KvOperation, KvOperationResult, KvWrite } from '../machine/index.ts'
 import { FlotillaError } from '../protocol/index.ts'
 import { unwrittenReads, withReads } from './batch-reads.ts'
@@ -8,7 +8,6 @@ import { unlessCrossShard } from './commit.ts'
 import type { IdempotentRetry } from './idempotent-retry.ts'
 import { deadlineOf, until } from './route.ts'
 import type { RoutingContext } from './routing-context.ts'
-import { contains } from './scatter.ts'
 import { atomicResults, sendWholeWrite } from './single-shard-write.ts'
 import { type CrossShardResult, commitCrossShard } from './transactions/cross-shard-commit.ts'
 import { storedResults } from './transactions/stored-results.ts'
@@ -87,7 +86,7 @@ export async function sendAtomicBatch(
   const deadlineMs = deadlineOf(context, options)
   await context.refresher.whenKnown(options.timeoutMs)
   const shard = present(context.cache.locate(present(operations[0], 'an operation').key), 'the shard of a key')
-  if (operations.every(({ key }) => contains(shard, key))) {
+  if (operations.every(({ key }) => rangeContains(shard, key))) {
     // Fetching the map may have used part of the timeout.
     const left = until(context, options, deadlineMs)
     const response = await unlessCrossShard(batchInOneShard(context, router, { operations, options: left, retry }))
@@ -112,7 +111,7 @@ async function batchInOneShard(
 ): Promise<BatchItemResponse[]> {
   const firstWrite = operations.findIndex(({ kind }) => kind !== 'get')
   const crossShardError = (shard: Shard): FlotillaError | undefined => {
-    const outside = operations.findIndex(({ key }) => !contains(shard, key))
+    const outside = operations.findIndex(({ key }) => !rangeContains(shard, key))
     return outside < 0 ? undefined : crossShard(outside === 0 ? firstWrite : outside)
   }
   const response = await sendWholeWrite(context, router.admin, {

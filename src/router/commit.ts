@@ -1,12 +1,13 @@
 /** Commits a transaction: with one command if its keys are in one shard, otherwise by two-phase commit. */
+
 import type { Key, Shard } from '../../shard-map/index.ts'
+import { rangeContains } from '../base/index.ts'
 import type { KvIdempotency } from '../machine/index.ts'
 import { FlotillaError } from '../protocol/index.ts'
 import type { IdempotentRetry } from './idempotent-retry.ts'
 import { deadlineOf, route, until } from './route.ts'
 import type { CallTarget } from './routed-call.ts'
 import type { RoutingContext } from './routing-context.ts'
-import { contains } from './scatter.ts'
 import { atomicResults, sendWholeWrite } from './single-shard-write.ts'
 import { commitCrossShard } from './transactions/cross-shard-commit.ts'
 import { storedResults } from './transactions/stored-results.ts'
@@ -135,8 +136,8 @@ function primaryKeyOf({ checks, ranges, operations }: CommitRequest): Key | unde
 }
 
 function fits(shard: Shard, { checks, ranges, operations }: CommitRequest): boolean {
-  for (const { key } of operations) if (!contains(shard, key)) return false
-  for (const { key } of checks) if (!contains(shard, key)) return false
+  for (const { key } of operations) if (!rangeContains(shard, key)) return false
+  for (const { key } of checks) if (!rangeContains(shard, key)) return false
   return ranges.every(
     ({ start, end }) => start >= shard.start && (shard.end === undefined || (end !== undefined && end <= shard.end)),
   )

@@ -1,5 +1,5 @@
 import type { Key, Shard } from '../../shard-map/index.ts'
-import { AssertionFailure, appended, LIMITS, present } from '../base/index.ts'
+import { AssertionFailure, appended, LIMITS, present, rangeContains } from '../base/index.ts'
 import { type ErrorValue, FlotillaError, type ReplyTo, type RequestKind, type RequestOf } from '../protocol/index.ts'
 import type { IdempotentRetry } from './idempotent-retry.ts'
 import { deadlineOf, until } from './route.ts'
@@ -90,7 +90,7 @@ function isInOneShard<Item, Result, Kind extends RequestKind>(
   for (const position of positions) {
     const key = work.keyOf(present(work.items[position], 'item'))
     if (shard === undefined) shard = present(context.cache.locate(key), 'the shard of a key')
-    else if (!contains(shard, key)) return false
+    else if (!rangeContains(shard, key)) return false
   }
   return shard !== undefined
 }
@@ -195,7 +195,7 @@ class PartTarget<Item, Result, Kind extends RequestKind> implements CallTarget<K
 
   request(shard: Shard): RequestOf<Kind> | FlotillaError {
     const { work } = this.#job
-    for (const item of this.#items) if (!contains(shard, work.keyOf(item))) return rangeChanged(shard)
+    for (const item of this.#items) if (!rangeContains(shard, work.keyOf(item))) return rangeChanged(shard)
     return work.request(shard, this.#items, this.#part)
   }
 }
@@ -222,8 +222,4 @@ function rangeChanged(shard: Shard): FlotillaError {
     outcome: 'none',
     retryable: true,
   })
-}
-
-export function contains(shard: Shard, key: Key): boolean {
-  return key >= shard.start && (shard.end === undefined || key < shard.end)
 }

@@ -16,7 +16,7 @@
  * snapshot installation write them together with their rows. A value that expires starts with the byte 2 and has its
  * expiry time in bytes 8 to 13; values are otherwise opaque.
  */
-import { escapeKey, isMetadataRow, METADATA_ROWS, ownerOfRow } from '../base/index.ts'
+import { escapeKey, isMetadataRow, METADATA_ROWS, ownerOfRow, rangeContains } from '../base/index.ts'
 import type { DataKey, KeyRange } from './data-store.ts'
 
 const EXPIRY_ROWS = '\u0101'
@@ -113,7 +113,7 @@ export function ownersOfMetadataRows(start: DataKey, end: DataKey): KeyRange {
 }
 
 export function inRange(key: DataKey, { start, end = USER_KEYS_END }: KeyRange): boolean {
-  return key >= start && key < end
+  return rangeContains({ start, end }, key)
 }
 
 /** Whether a row of any kind belongs to a user key in the range. */

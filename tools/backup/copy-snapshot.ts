@@ -1,6 +1,6 @@
 /** Copies a snapshot into the files of a full or incremental backup. */
 
-import { present } from '../../src/base/index.ts'
+import { present, rangeContains } from '../../src/base/index.ts'
 import { decodeBlock, linesOfRecords } from '../../src/chunks/index.ts'
 import type { Session } from '../cli/index.ts'
 import { type RetryOptions, withRetries } from '../cli/retry.ts'
@@ -26,7 +26,7 @@ async function copyRanges(run: CopyRun): Promise<BackupFile[]> {
     span,
     files: state.files.filter((file) => {
       const first = keyFromBase64(file.first)
-      return first >= span.start && (span.end === undefined || first < span.end)
+      return rangeContains(span, first)
     }),
   }))
   const allFiles = (): BackupFile[] => ranges.flatMap(({ files }) => files)

@@ -5,7 +5,7 @@
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
 import { type Key, keyPrefixEnd } from '../../../shard-map/index.ts'
-import type { Clock, KeyRange } from '../../base/index.ts'
+import { type Clock, type KeyRange, rangeContains } from '../../base/index.ts'
 import type { Authority } from '../../router/index.ts'
 import { rejection } from '../failures.ts'
 import type { RevocationsPort } from '../ports/settings-port.ts'
@@ -86,7 +86,7 @@ export class Grant {
 
   /** The range of a scoped token that contains the key. */
   rangeAround(key: Key): KeyRange | undefined {
-    return this.#ranges?.find(({ start, end }) => key >= start && isBelow(key, end))
+    return this.#ranges?.find((range) => rangeContains(range, key))
   }
 
   /** Throws PERMISSION_DENIED. */
@@ -137,10 +137,6 @@ export class StoredAuthority implements Authority {
 
 export function outOfScope(message: string): Error {
   return rejection('PERMISSION_DENIED', message, 'Stay within the prefixes of the token, or use another token.')
-}
-
-function isBelow(key: Key, end: Key | undefined): boolean {
-  return end === undefined || key < end
 }
 
 /** Merges adjacent prefixes, so that a range spanning both is covered. */

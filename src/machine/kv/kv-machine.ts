@@ -12,7 +12,15 @@
  *   rewritten or touched therefore survives, and replicas agree regardless of their clocks.
  */
 
-import { isMetadataRow, LIMITS, ownerOfRow, present, revisionFloor, unreachable } from '../../base/index.ts'
+import {
+  isMetadataRow,
+  LIMITS,
+  ownerOfRow,
+  present,
+  rangeContains,
+  revisionFloor,
+  unreachable,
+} from '../../base/index.ts'
 import type { SortedRun } from '../../storage/index.ts'
 import type { FoundKey, MachineData, Needs, StateMachine, TransactionStep } from '../machine.ts'
 import {
@@ -233,8 +241,7 @@ export class KvMachine implements StateMachine<KvResult> {
   }
 
   #covers(key: string): boolean {
-    const { start, end } = this.#shard
-    return key >= start && (end === undefined || key < end)
+    return rangeContains(this.#shard, key)
   }
 
   /** Whether the command has the current range epoch and all of its keys are in the shard. */

@@ -3,13 +3,13 @@
  * cluster format 10. Until it is adopted, they travel as ordinary batches, which every release accepts.
  */
 import type { Key } from '../../../shard-map/index.ts'
-import { LIMITS, present } from '../../base/index.ts'
+import { LIMITS, present, rangeContains } from '../../base/index.ts'
 import { blockOf, encodeKvCommand, type KvOperation } from '../../machine/index.ts'
 import { type ErrorValue, FlotillaError } from '../../protocol/index.ts'
 import { send } from '../read-snapshots/leader-requests.ts'
 import { deadlineOf, until } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
-import { contains, scatter } from '../scatter.ts'
+import { scatter } from '../scatter.ts'
 import type { CallOptions, Router } from '../types.ts'
 import { resultsOf } from '../write-shapes.ts'
 
@@ -93,7 +93,7 @@ function runsOf({ cache }: RoutingContext, puts: readonly Put[]): (readonly Put[
   const runs: (readonly Put[])[] = []
   for (let from = 0, to = 0; from < puts.length; from = to) {
     const shard = present(cache.locate((puts[from] as Put).key), 'the shard of a key')
-    while (to < puts.length && contains(shard, (puts[to] as Put).key)) to++
+    while (to < puts.length && rangeContains(shard, (puts[to] as Put).key)) to++
     const length = Math.ceil((to - from) / Math.ceil((to - from) / LIMITS.batchOpsMax))
     for (let at = from; at < to; at += length) runs.push(puts.slice(at, Math.min(to, at + length)))
   }

@@ -1,5 +1,5 @@
 import type { Key, StoreId } from '../../../shard-map/index.ts'
-import { LIMITS } from '../../base/index.ts'
+import { LIMITS, rangeContains } from '../../base/index.ts'
 import {
   commonSpan,
   type ErrorValue,
@@ -229,7 +229,7 @@ export class PinnedSnapshot implements Snapshot {
   }
 
   #rangeOf(key: Key): PinnedRange {
-    const isInside = key >= this.start && (this.end === undefined || key < this.end)
+    const isInside = rangeContains(this, key)
     const range = this.#ranges.findLast(({ start }) => start <= key)
     if (isInside && range !== undefined) return range
     throw otherKeys()

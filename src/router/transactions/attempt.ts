@@ -41,7 +41,7 @@
  * `src/store/contention/contention-manager.ts` lists what saves work on hot keys. Safety does not depend on any of it.
  */
 import type { Key, Shard } from '../../../shard-map/index.ts'
-import { appended, extended, present } from '../../base/index.ts'
+import { appended, extended, present, rangeContains } from '../../base/index.ts'
 import {
   ATTEMPT_ID_CHARS,
   COMMIT_RETENTION_MS,
@@ -165,7 +165,7 @@ export class Attempt {
     const partitions = this.#partitions
     const isReading = this.#shared.transaction.operations.length === 0 && this.#shared.receipts === undefined
     const primary = present(
-      partitions.find(({ span }) => isWithin(this.#attempt.home, span)),
+      partitions.find(({ span }) => rangeContains(span, this.#attempt.home)),
       'the piece with the primary key',
     )
     try {
@@ -198,7 +198,7 @@ export class Attempt {
       part,
       proposedMs: 0,
       transaction,
-      receipts: this.#staged && isWithin(this.#staged.instance, partition.span) ? this.#staged : undefined,
+      receipts: this.#staged && rangeContains(partition.span, this.#staged.instance) ? this.#staged : undefined,
     }))
     if (response === undefined) {
       await all(repartition(partition, this.#context.cache).map((smaller) => this.#prepare(smaller, isPrimary)))
@@ -370,7 +370,9 @@ function receiptsToStage(
   if (receipts === undefined) return undefined
   const [first] = operations
   if (first?.kind !== 'increment') return undefined
-  const isTogether = partitions.some(({ span }) => isWithin(first.key, span) && isWithin(receipts.instance, span))
+  const isTogether = partitions.some(
+    ({ span }) => rangeContains(span, first.key) && rangeContains(span, receipts.instance),
+  )
   return !isTogether && receipts.canStage() ? receipts : undefined
 }
 
@@ -399,10 +401,6 @@ function retryResult(reason: string, key?: Key): AttemptResult & { readonly kind
 function undecided(): FlotillaError {
   const message = 'the transaction may have been committed: its primary shard did not respond'
   return new FlotillaError(errorValue('TIMEOUT', message, { outcome: 'unknown' }))
-}
-
-function isWithin(key: Key, { start, end }: KeySpan): boolean {
-  return key >= start && (end === undefined || key < end)
 }
 
 /** Waits for all steps even after a failure, so that none is still in flight. Permanent failures take precedence. */

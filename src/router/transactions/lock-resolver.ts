@@ -14,7 +14,7 @@
  * (`OrphanSweeper`), which does not wait, so keys that no request needs are released too.
  */
 import type { Key } from '../../../shard-map/index.ts'
-import { assert, sleep } from '../../base/index.ts'
+import { assert, rangeContains, sleep } from '../../base/index.ts'
 import { encodeKvCommand, type KvHolder, type LockConflict, type ParticipantId } from '../../machine/index.ts'
 import {
   type CommittedParticipant,
@@ -84,7 +84,7 @@ export class RouterLockResolver implements LockResolver {
     let from: Key | undefined = start
     while (from !== undefined && (end === undefined || from < end)) {
       const key: Key = from
-      let shard = known.find(({ start, end }) => key >= start && (end === undefined || key < end))
+      let shard = known.find((each) => rangeContains(each, key))
       if (shard === undefined) {
         shard = await this.#locksAt(key)
         known.push(shard)

@@ -1,6 +1,6 @@
 /** Partitions a transaction by shard. */
 import type { Key, Shard } from '../../../shard-map/index.ts'
-import { appended, present, sortBy } from '../../base/index.ts'
+import { appended, present, rangeContains, sortBy } from '../../base/index.ts'
 import type { KvTransaction } from '../../machine/index.ts'
 import type { KeySpan } from '../../protocol/index.ts'
 
@@ -78,7 +78,7 @@ function transactionOf(whole: KvTransaction, { checks, ranges, operations }: Mut
       const { found } = present(whole.ranges[position], 'a range')
       return {
         ...span,
-        found: found.filter(({ key }) => key >= span.start && (span.end === undefined || key < span.end)),
+        found: found.filter(({ key }) => rangeContains(span, key)),
       }
     }),
     operations: operations.map((position) => present(whole.operations[position], 'an operation')),

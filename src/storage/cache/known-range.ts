@@ -1,5 +1,5 @@
 /** A range of user keys with all of its live records, and the scan that found them. See `KnownRanges`. */
-import { lowerBound } from '../../base/index.ts'
+import { lowerBound, rangeContains } from '../../base/index.ts'
 import type { DataKey } from '../data-store.ts'
 import { unshared } from './unshared.ts'
 
@@ -67,8 +67,8 @@ export class KnownRange implements Bounds {
   /** Applies a write to any key; null is a deletion. A range that gets too large shrinks towards the scan's origin. */
   write(key: DataKey, value: Uint8Array | null): void {
     const { scan } = this
-    if (key < this.start || key >= this.end) {
-      if (value === null && this.isLastDeleted && key >= scan.start && key < scan.end) this.deletesBeyond++
+    if (!rangeContains(this, key)) {
+      if (value === null && this.isLastDeleted && rangeContains(scan, key)) this.deletesBeyond++
       return
     }
     const position = lowerBound(this.#keys, key)

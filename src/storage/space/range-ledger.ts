@@ -17,7 +17,7 @@
  * The range's start is in the record's key. The keys are in UTF-8, separated by U+0100, which no stored key contains.
  * Earlier releases ignore these records and do not update them. Every range therefore starts as uncounted.
  */
-import { lastStartingBy, present } from '../../base/index.ts'
+import { lastStartingBy, present, rangeContains } from '../../base/index.ts'
 import { DataStoreError } from '../data-store.ts'
 import type { ChecksummedKvStore } from '../integrity/checksummed-kv-store.ts'
 import { readAll } from '../kv-reads.ts'
@@ -270,7 +270,7 @@ export class RangeLedger {
 
   #countsAt(key: EngineKey): Counts {
     const last = this.#ranges[this.#last]
-    if (last !== undefined && last.start <= key && key < last.end) return last
+    if (last !== undefined && rangeContains(last, key)) return last
     this.#last = Math.max(0, lastStartingBy(this.#ranges, key))
     return this.#ranges[this.#last] as Counts
   }

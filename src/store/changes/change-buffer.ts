@@ -7,7 +7,7 @@
  * Invariant: for every key, the blocks contain all changes above its floor, in order.
  */
 import type { Key } from '../../../shard-map/index.ts'
-import { assert, lastStartingBy } from '../../base/index.ts'
+import { assert, lastStartingBy, rangeContains } from '../../base/index.ts'
 import {
   type Change,
   ChangeScan,
@@ -287,7 +287,8 @@ export class ChangeBuffer implements BlockHolder {
       scan.read(block.bytes, at)
       if (scan.revision <= lowest || (scan.isExpiry && withExpiry !== true)) continue
       const { key } = scan
-      if (scan.revision <= positionAt(after, key) || !isWithin(key, section.span) || !isWanted(key, spans)) continue
+      if (scan.revision <= positionAt(after, key) || !rangeContains(section.span, key) || !isWanted(key, spans))
+        continue
       // A position cannot point into a revision.
       if (bytes > 0 && bytes + scan.end - at > bytesMax && scan.revision !== added) {
         section.isCut = true
@@ -347,7 +348,7 @@ function* changesOf({ block, span }: Run): Generator<Pick<Change, 'key' | 'revis
   for (let at = 0; at < block.used; at = scan.end) {
     scan.read(block.bytes, at)
     const { key, revision } = scan
-    if (isWithin(key, span)) yield { key, revision }
+    if (rangeContains(span, key)) yield { key, revision }
   }
 }
 
@@ -356,14 +357,8 @@ function pageOf(parts: readonly Section[], more: boolean): ChangePage {
   return { sections, more, isEmpty: sections.every(({ changes }) => changes.length === 0) }
 }
 
-function isWithin(key: Key, { start, end }: KeySpan): boolean {
-  return key >= start && (end === undefined || key < end)
-}
-
 /** `spans` must be sorted and disjoint. */
 function isWanted(key: Key, spans: readonly KeySpan[]): boolean {
   const position = lastStartingBy(spans, key)
-  if (position < 0) return false
-  const { end } = spans[position] as KeySpan
-  return end === undefined || key < end
+  return position >= 0 && rangeContains(spans[position] as KeySpan, key)
 }

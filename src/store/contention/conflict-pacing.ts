@@ -13,7 +13,7 @@
  * Only the timing of responses changes: their results are final, and the transactions hold no locks.
  */
 import type { Key } from '../../../shard-map/index.ts'
-import type { Clock, Timer } from '../../base/index.ts'
+import { type Clock, rangeContains, type Timer } from '../../base/index.ts'
 import { recordRevision } from '../../machine/index.ts'
 import type { KeySpan, Reply } from '../../protocol/index.ts'
 import type { DataReader } from '../../storage/index.ts'
@@ -170,8 +170,7 @@ function sharesBound(one: KeySpan, other: KeySpan): boolean {
 
 /** Whether the transaction writes a key in `range`, or in its own version of that scan. */
 export function writesRange({ ranges, written }: Writer, range: KeySpan): boolean {
-  const isWritten = ({ start, end }: KeySpan): boolean =>
-    written.some((key) => key >= start && (end === undefined || key < end))
+  const isWritten = (span: KeySpan): boolean => written.some((key) => rangeContains(span, key))
   const scanned = ranges.find((own) => sharesBound(own, range))
   return isWritten(range) || (scanned !== undefined && isWritten(scanned))
 }

@@ -16,9 +16,8 @@
  * other transactions would not help them. Safety depends on none of this.
  */
 import type { Key } from '../../../shard-map/index.ts'
-import { type Clock, present, type Timer } from '../../base/index.ts'
+import { type Clock, present, rangeContains, type Timer } from '../../base/index.ts'
 import type { Access, Comparison, KvHolder, LockConflict } from '../../machine/index.ts'
-import type { KeySpan } from '../../protocol/index.ts'
 import { type Call, respondWithError } from '../replica/call.ts'
 import { draining, locked } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -219,15 +218,12 @@ function conflictsOf({ machine: { locks } }: Replica, { keys, ranges }: Access):
 
 /** Whether the locks of a prepare would conflict with the access. */
 function blocks({ checks, ranges, written }: Comparison, { keys, ranges: read }: Access): boolean {
-  if (written.some((key) => keys.has(key) || read.some((range) => contains(range, key)))) return true
+  if (written.some((key) => keys.has(key) || read.some((range) => rangeContains(range, key)))) return true
   if (checks.some(({ key }) => keys.get(key) === 'write')) return true
   if (ranges.length > 0)
-    for (const [key, mode] of keys) if (mode === 'write' && ranges.some((range) => contains(range, key))) return true
+    for (const [key, mode] of keys)
+      if (mode === 'write' && ranges.some((range) => rangeContains(range, key))) return true
   return false
-}
-
-function contains({ start, end }: KeySpan, key: Key): boolean {
-  return key >= start && (end === undefined || key < end)
 }
 
 /** Removes waiters before they are handled, because a resubmitted request may be parked again synchronously. */

@@ -23,7 +23,7 @@
  */
 
 import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'
-import { FORMAT_TTL, LIMITS, ownerOfRow, partitionPoint, type Timer } from '../../base/index.ts'
+import { FORMAT_TTL, LIMITS, ownerOfRow, partitionPoint, rangeContains, type Timer } from '../../base/index.ts'
 import { encodeKvCommand, type KvExpiry } from '../../machine/index.ts'
 import { DataStoreError, expiryRowsFrom, readExpiryRowKey } from '../../storage/index.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -258,8 +258,7 @@ export class Expiry implements StoreService {
 /** `replicas` must be sorted by start key. */
 function ownerOf(key: string, replicas: readonly Replica[]): Replica | undefined {
   const replica = replicas[partitionPoint(replicas, key, startsBy) - 1]
-  const end = replica?.shard.end
-  return end === undefined || key < end ? replica : undefined
+  return replica !== undefined && rangeContains(replica.shard, key) ? replica : undefined
 }
 
 function startsBy({ shard }: Replica, key: string): boolean {

@@ -10,7 +10,7 @@
  * from a read snapshot do not count, because no split or move would redirect them.
  */
 import { type Key, type KeySample, PLAN_SETTINGS_DEFAULT } from '../../../shard-map/index.ts'
-import { type Random, shortestSeparator } from '../../base/index.ts'
+import { type Random, rangeContains, shortestSeparator } from '../../base/index.ts'
 import type { HotKey } from '../../protocol/index.ts'
 
 /** Gives a standard error of at most about 3 percentage points for a key's share. */
@@ -92,8 +92,8 @@ export class KeySampler {
   /** Partitions the samples at the ascending split keys, and returns one sampler per resulting shard. */
   divided(cuts: readonly Key[]): KeySampler[] {
     return [...cuts, undefined].map((end, index) => {
-      const start = cuts[index - 1] ?? ''
-      const own = this.#slots.filter(({ key }) => key >= start && (end === undefined || key < end))
+      const range = { start: cuts[index - 1] ?? '', end }
+      const own = this.#slots.filter(({ key }) => rangeContains(range, key))
       return new KeySampler(this.#random, own)
     })
   }

@@ -2,6 +2,7 @@
  * Checks a whole history: scan pages, revision order, and then per-key linearizability of all reads and writes. The
  * cheap checks run first, because their reports are easier to read.
  */
+import { rangeContains } from '../../base/index.ts'
 import type { History, Operation, ScanPage, StaleRead } from './history.ts'
 import { byKey, checkLinearizable, type LinearizabilityOptions } from './linearizability.ts'
 import { describeOperation } from './operation-text.ts'
@@ -71,7 +72,7 @@ function checkPage(page: ScanPage): Verdict {
     )
   if (items.length > itemsMax) return problem(`${items.length} items although ${itemsMax} were the most`)
   for (const [position, { key }] of items.entries()) {
-    if (key < start || (end !== undefined && key >= end)) return problem(`${JSON.stringify(key)} lies outside`)
+    if (!rangeContains({ start, end }, key)) return problem(`${JSON.stringify(key)} lies outside`)
     const before = items[position - 1]?.key
     if (before !== undefined && before === key) return problem(`${JSON.stringify(key)} comes twice`)
     if (before !== undefined && before < key === reverse)
@@ -102,7 +103,7 @@ function readsOfPage(page: ScanPage, keys: Iterable<string>, slackMs = 0): Opera
     reads.push({ ...common, key, outcome })
   }
   for (const key of keys) {
-    if (present.has(key) || key < start || (end !== undefined && key >= end)) continue
+    if (present.has(key) || !rangeContains({ start, end }, key)) continue
     reads.push({ ...common, key, outcome: { kind: 'read', found: undefined } })
   }
   return reads

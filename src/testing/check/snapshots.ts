@@ -3,6 +3,7 @@
  * the observed write had started and no later write had finished. Individual keys are also checked for linearizability
  * elsewhere.
  */
+import { rangeContains } from '../../base/index.ts'
 import type { Operation, ScannedItem } from './history.ts'
 import { PASSED, type Verdict, violation, worstOf } from './verdict.ts'
 
@@ -52,9 +53,9 @@ function changesByKey(operations: readonly Operation[]): ReadonlyMap<string, rea
 }
 
 function checkSnapshot(snapshot: SnapshotSeen, all: ReadonlyMap<string, readonly Change[]>): Verdict {
-  const { client, start, end, calledMs, takenMs } = snapshot
+  const { client, start, calledMs, takenMs } = snapshot
   const items = new Map(snapshot.items.map((item) => [item.key, item]))
-  const keys = [...all].filter(([key]) => key >= start && (end === undefined || key < end))
+  const keys = [...all].filter(([key]) => rangeContains(snapshot, key))
   const isInside = (ms: number): boolean => ms >= calledMs && ms <= takenMs
   // A state becomes possible only when a write starts, so only those times are tried.
   const instants = new Set([calledMs])

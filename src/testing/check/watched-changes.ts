@@ -2,6 +2,7 @@
  * Checks watches against the changes that replicas applied. For each key, a watch must deliver every change since its
  * start exactly once and in order, with no gap after the initial scan.
  */
+import { rangeContains } from '../../base/index.ts'
 import type { Problem } from './views.ts'
 
 export interface KeyChange {
@@ -61,12 +62,12 @@ export function checkWatch(watch: WatchRecord, applied: AppliedChanges, isComple
   const received = new Map<string, KeyChange[]>()
   for (const change of watch.changes) {
     const { key } = change
-    if (key < watch.start || (watch.end !== undefined && key >= watch.end))
+    if (!rangeContains(watch, key))
       return `${watch.name} was told of key ${JSON.stringify(key)}, which it does not watch`
     received.set(key, [...(received.get(key) ?? []), change])
   }
   for (const key of new Set([...applied.keys, ...received.keys()])) {
-    if (key < watch.start || (watch.end !== undefined && key >= watch.end)) continue
+    if (!rangeContains(watch, key)) continue
     const problem = checkKey(watch, received.get(key) ?? [], applied.of(key), isComplete)
     if (problem !== undefined) return `${watch.name}, key ${JSON.stringify(key)}: ${problem}`
   }

@@ -1,6 +1,6 @@
 /** The pauses of stores together with their clocks, and the errors that `docs/guarantees.md` allows after them. */
 import type { Key } from '../../../shard-map/index.ts'
-import { type KeyRange, LIMITS } from '../../base/index.ts'
+import { type KeyRange, LIMITS, rangeContains } from '../../base/index.ts'
 
 /** Allows for the rounding of a reported age. */
 const ROUNDING_MS = 1
@@ -45,8 +45,7 @@ export class Freezes {
 
   /** How much a TTL that started in this period may be short. Without a key, it may be in any shard. */
   ttlShortfallMs(fromMs: number, toMs: number, key?: Key): number {
-    const hasKey = ({ start, end }: KeyRange): boolean =>
-      key === undefined || (start <= key && (end === undefined || key < end))
+    const hasKey = (range: KeyRange): boolean => key === undefined || rangeContains(range, key)
     return this.#worstOfStores((freezes) => {
       let frozenMs = 0
       for (const { startMs, endMs, isolatedUntilMs, ranges } of freezes)

@@ -4,7 +4,7 @@
  */
 
 import type { Key } from '../../../shard-map/index.ts'
-import { assert } from '../../base/index.ts'
+import { assert, rangeContains } from '../../base/index.ts'
 import type { KvCondition, KvOperation, KvOperationResult } from '../../machine/index.ts'
 import { FlotillaError } from '../../protocol/index.ts'
 import type { BatchItemResponse, Router } from '../../router/index.ts'
@@ -292,7 +292,7 @@ const DELETE_RANGE: OperationKind = {
     const before = one < other ? other : `${one}\0`
     // Spare the reserved keys.
     const end = start < RESERVED_IN_THE_MIDDLE && before > RESERVED_IN_THE_MIDDLE ? RESERVED_IN_THE_MIDDLE : before
-    const covered = [...new Set(context.keys)].filter((key) => key >= start && key < end)
+    const covered = [...new Set(context.keys)].filter((key) => rangeContains({ start, end }, key))
     return {
       text: `delete range ${start}..${end}`,
       kind: 'delete-range',

@@ -3,7 +3,7 @@
  * checks its consistency. Its lists and accounts are also checked as a read-only transaction.
  */
 import type { Key } from '../../../shard-map/index.ts'
-import { type Clock, LIMITS, sleep } from '../../base/index.ts'
+import { type Clock, LIMITS, rangeContains, sleep } from '../../base/index.ts'
 import type { Item } from '../../protocol/index.ts'
 import type { Router, Snapshot } from '../../router/index.ts'
 import { readChunks } from './bulk-operations.ts'
@@ -80,9 +80,7 @@ async function readKeys(
   keys: readonly Key[],
   left: () => { readonly timeoutMs: number },
 ): Promise<readonly Item[]> {
-  const requested = [...new Set(keys)].filter(
-    (key) => key >= snapshot.start && (snapshot.end === undefined || key < snapshot.end),
-  )
+  const requested = [...new Set(keys)].filter((key) => rangeContains(snapshot, key))
   const found = await snapshot.getMany(requested.slice(0, LIMITS.batchOpsMax), left())
   return found.flatMap((record, i) => (record === undefined ? [] : [{ key: requested[i] as Key, ...record }]))
 }

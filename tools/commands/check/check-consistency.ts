@@ -4,7 +4,7 @@
  */
 
 import type { Key } from '../../../shard-map/index.ts'
-import { intersectRanges } from '../../../src/base/index.ts'
+import { intersectRanges, rangeContains } from '../../../src/base/index.ts'
 import type { ShardDocument } from '../../../src/gateway/documents/index.ts'
 import type { ComparisonDocument, KeySpan } from '../../../src/protocol/index.ts'
 import { CliError, EXIT, percentEncode, type Session, UsageError } from '../../cli/index.ts'
@@ -51,7 +51,7 @@ const LOOKUPS_MAX = 10
 export async function checkConsistency(session: Session, options: ConsistencyOptions): Promise<ConsistencyResult> {
   const { prefix, shard, repair } = options
   const span = shard === undefined ? spanOf(prefix) : intersectRanges(spanOf(prefix), await spanOfShard(session, shard))
-  if (!contains(span, span.start)) throw new UsageError(`--prefix must overlap the range of shard ${shard}`)
+  if (!rangeContains(span, span.start)) throw new UsageError(`--prefix must overlap the range of shard ${shard}`)
   if (repair === undefined) return await new ConsistencyCheck(session, span, prefix.length > 0).run()
   const { keep, fileName } = repair
   const stores = (await clusterMembers(session)).map(({ store }) => store)
@@ -95,7 +95,7 @@ class ConsistencyCheck {
 
   async run(): Promise<ConsistencyResult> {
     let from: Key | undefined = this.#span.start || LOWEST_KEY
-    while (from !== undefined && contains(this.#span, from)) {
+    while (from !== undefined && rangeContains(this.#span, from)) {
       const start: Key = from
       try {
         from = await this.#checkShardAt(start)
@@ -138,7 +138,7 @@ class ConsistencyCheck {
       })
       if (comparison === undefined) continue
       const [start, end] = boundsOfShard({ ...shard, ...comparison.range })
-      if (!contains({ start, end }, key)) continue
+      if (!rangeContains({ start, end }, key)) continue
       await this.#count(comparison, intersectRanges(this.#span, { start: key, end }))
       return end
     }
@@ -202,8 +202,4 @@ class ConsistencyCheck {
 function isHashUnavailable(error: unknown): boolean {
   if (!(error instanceof CliError)) return false
   return error.reason === 'upgrade-required' || error.code === 'ROUTE_NOT_FOUND'
-}
-
-function contains({ start, end }: KeySpan, key: Key): boolean {
-  return key >= start && (end === undefined || key < end)
 }

@@ -3,8 +3,8 @@
  */
 
 import { z } from 'zod'
-import { type Key, locate, type Shard, type ShardMap } from '../../../../shard-map/index.ts'
-import { LIMITS, sleep } from '../../../base/index.ts'
+import { type Key, locate, type ShardMap } from '../../../../shard-map/index.ts'
+import { LIMITS, rangeContains, sleep } from '../../../base/index.ts'
 import type { ShardDescription } from '../../../protocol/index.ts'
 import { decodeCursor, encodeCursor } from '../../encoding/cursor.ts'
 import { jsonKey } from '../../encoding/json-bytes.ts'
@@ -160,7 +160,7 @@ export async function lookupShard(exchange: Exchange): Promise<void> {
   let shard = await exchange.services.router.locate(key, options)
   let description = await describeShard(exchange, shard)
   // The local map may lag behind a split or merge. The placement driver learns of it shortly after the shard.
-  while (!holds(description.shard, key)) {
+  while (!rangeContains(description.shard, key)) {
     if (exchange.remainingMs <= RETRY_MS || exchange.signal.aborted) {
       throw rejection('NOT_READY', `shard ${shard.id} has changed, and it is not known yet which one holds the key`)
     }
@@ -175,10 +175,6 @@ async function describeShard(exchange: Exchange, shard: Shard): Promise<ShardDes
   const [description] = await describeShards(exchange, [shard])
   if (description === undefined) throw shardNotFound(shard.id)
   return description
-}
-
-function holds({ start, end }: Shard, key: Key): boolean {
-  return start <= key && (end === undefined || key < end)
 }
 
 /** The shard that the path names. */

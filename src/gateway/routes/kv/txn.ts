@@ -1,7 +1,7 @@
 /** `POST /txn`: an atomic if/then/else, in JSON or MessagePack. The whole request is validated and authorised first. */
 
 import { z } from 'zod'
-import { isEmptyRange, LIMITS } from '../../../base/index.ts'
+import { isEmptyRange, LIMITS, rangeContains } from '../../../base/index.ts'
 import type { TxnCondition, TxnRequest } from '../../../router/index.ts'
 import { decodeDocument, documentTypeOf, Fields, MSGPACK_TYPE, responseTypeOf } from '../../encoding/document.ts'
 import { keyField, valueBytes } from '../../encoding/values.ts'
@@ -171,7 +171,7 @@ function parseRange(fields: Fields): TxnCondition {
   const found = holds.map((item: unknown, index) => {
     const each = new Fields(item, `${fields.where}.holds`, FIELDS_OF.revision, index)
     const check = { key: keyField(each), revision: revisionField(each) }
-    const isInside = check.key >= start && (end === undefined || check.key < end)
+    const isInside = rangeContains({ start, end }, check.key)
     if (!isInside || (last !== undefined && check.key <= last))
       throw each.refuse('key', 'within the range and in ascending order')
     if (check.revision === 0) throw each.refuse('revision', 'the revision of an existing key')

@@ -3,7 +3,7 @@
  * and exists only while it is non-empty.
  */
 import type { Key } from '../../../../shard-map/index.ts'
-import { assert, KeyMap, LIMITS, present, removeAt } from '../../../base/index.ts'
+import { assert, KeyMap, LIMITS, present, rangeContains, removeAt } from '../../../base/index.ts'
 import type { KeyRange } from '../../../storage/index.ts'
 import { lockSetBytes, TABLE_BYTES } from './lock-codec.ts'
 import { isLarge, type LockSet, newLockSet } from './lock-set.ts'
@@ -99,7 +99,7 @@ export class LockTable {
         if (holder.id !== except && (mode === 'write' || keys.get(key) === 'write')) return holder
     if (mode === 'read' || this.#ranged.size === 0) return undefined
     for (const { holder, ranges } of this.#ranged)
-      if (holder.id !== except && ranges.some((range) => contains(range, key))) return holder
+      if (holder.id !== except && ranges.some((range) => rangeContains(range, key))) return holder
     return undefined
   }
 
@@ -123,11 +123,11 @@ export class LockTable {
     for (const { holder, keys, ranges } of this.#lockSets) {
       if (holder.id === except) continue
       for (const [key, held] of keys)
-        if ((mode === 'write' || held === 'write') && contains(range, key)) conflicts.push({ key, holder })
+        if ((mode === 'write' || held === 'write') && rangeContains(range, key)) conflicts.push({ key, holder })
       if (mode === 'read') continue
       for (const { start, end } of ranges) {
         const key = start > range.start ? start : range.start
-        if (contains(range, key) && (end === undefined || key < end)) conflicts.push({ key, holder })
+        if (rangeContains(range, key) && (end === undefined || key < end)) conflicts.push({ key, holder })
       }
     }
     return conflicts.sort((one, other) => (one.key < other.key ? -1 : one.key > other.key ? 1 : 0))
@@ -154,7 +154,7 @@ export function fitsBudget(lockSet: LockSet, table: LockTable | undefined): bool
 
 /** Clips a lock set to a shard's range. Returns undefined if nothing remains. */
 export function clipLockSet({ holder, keys, ranges }: LockSet, shard: KeyRange): LockSet | undefined {
-  const kept = new KeyMap([...keys].filter(([key]) => contains(shard, key)))
+  const kept = new KeyMap([...keys].filter(([key]) => rangeContains(shard, key)))
   const parts = ranges.flatMap((range) => clipRange(range, shard) ?? [])
   return kept.size === 0 && parts.length === 0 ? undefined : newLockSet(holder, kept, parts)
 }
@@ -167,10 +167,6 @@ function clipRange(range: KeyRange, shard: KeyRange): KeyRange | undefined {
 
 function join(one: LockSet, other: LockSet): LockSet {
   return newLockSet(one.holder, new KeyMap([...one.keys, ...other.keys]), [...one.ranges, ...other.ranges])
-}
-
-function contains({ start, end }: KeyRange, key: Key): boolean {
-  return key >= start && (end === undefined || key < end)
 }
 
 function enter(index: KeyMap<LockSet[]>, name: string, lockSet: LockSet): void {

@@ -22,7 +22,7 @@
  * announces no compaction. Only a nearly full disk requires it (`early-checks.ts`).
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Clock, isError } from '../../../base/index.ts'
+import { type Clock, isError, rangeContains } from '../../../base/index.ts'
 import { DataStoreError } from '../../data-store.ts'
 import type { EngineKey, EngineRange } from '../../kv-store.ts'
 import { engineError } from '../engine-error.ts'
@@ -372,8 +372,8 @@ function dependencyOf(read: EngineKey | EngineRange): Dependency {
   return { start, end, keyHash: filterHash(start) }
 }
 
-function meets(read: EngineKey | EngineRange, { start, end }: EngineRange): boolean {
-  return typeof read === 'string' ? start <= read && read < end : start < read.end && read.start < end
+function meets(read: EngineKey | EngineRange, range: EngineRange): boolean {
+  return typeof read === 'string' ? rangeContains(range, read) : range.start < read.end && read.start < range.end
 }
 
 function unverifiedBlocks({ index, filter, blocks }: Verified, dependencies: readonly Dependency[]): number[] {

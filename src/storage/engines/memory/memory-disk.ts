@@ -2,6 +2,7 @@
  * The durable state of the memory engine, which survives simulated crashes. `MemoryDiskOptions` controls when writes
  * complete or fail.
  */
+import { rangeContains } from '../../../base/index.ts'
 import type { DataStoreError } from '../../data-store.ts'
 import type { EngineEntry, EngineKey, EngineRange } from '../../kv-store.ts'
 import { SortedTable, type TableChanges } from './sorted-table.ts'
@@ -107,7 +108,7 @@ export class MemoryDisk {
   bytesIn(range: EngineRange): number {
     let bytes = 0
     for (const [key, value] of this.#table.entries(range, false)) bytes += key.length + value.length
-    for (const [key, garbageBytes] of this.#garbage) if (range.start <= key && key < range.end) bytes += garbageBytes
+    for (const [key, garbageBytes] of this.#garbage) if (rangeContains(range, key)) bytes += garbageBytes
     return bytes
   }
 
@@ -116,7 +117,7 @@ export class MemoryDisk {
     await this.#durably(crashesSeen, () => {
       const kept = [...this.#table.entries(range, false)]
       this.#options.onCompaction?.(kept.reduce((sum, [key, value]) => sum + key.length + value.length, 0))
-      for (const key of this.#garbage.keys()) if (range.start <= key && key < range.end) this.#garbage.delete(key)
+      for (const key of this.#garbage.keys()) if (rangeContains(range, key)) this.#garbage.delete(key)
     })
   }
 
