@@ -3,7 +3,7 @@
  */
 
 import { z } from 'zod'
-import { type Key, locate, type ShardMap } from '../../../../shard-map/index.ts'
+import { locate, type Shard, type ShardMap } from '../../../../shard-map/index.ts'
 import { LIMITS, rangeContains, sleep } from '../../../base/index.ts'
 import type { ShardDescription } from '../../../protocol/index.ts'
 import { decodeCursor, encodeCursor } from '../../encoding/cursor.ts'
