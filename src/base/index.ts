@@ -15,6 +15,7 @@ export {
 } from './bytes.ts'
 export { abortSignalOf, Cancellation, type CancelSignal } from './cancellation.ts'
 export { alignedDelayMs, type Clock, nextTurn, type Random, type Timer } from './clock.ts'
+export { FORMAT_BASELINE, FORMAT_FIRST, FORMAT_READ } from './cluster-formats.ts'
 export {
   COMPRESSION_SETTING,
   FINDING_SETTING_PREFIX,
@@ -30,23 +31,7 @@ export {
   TOKEN_SETTING_PREFIX,
   toPolicy,
 } from './cluster-records.ts'
-export {
-  type ClusterTime,
-  FORMAT_DEDUP,
-  FORMAT_EXTENDED,
-  FORMAT_FIRST,
-  FORMAT_INGEST,
-  FORMAT_LOCKS,
-  FORMAT_READ,
-  FORMAT_READ_LIMIT,
-  FORMAT_REVISIONS,
-  FORMAT_STAGED_RECEIPTS,
-  FORMAT_TOUCH_REVISIONS,
-  FORMAT_TRANSACTIONS,
-  FORMAT_TTL,
-  FORMAT_WATCH,
-  type FormatsInUse,
-} from './cluster-time.ts'
+export type { ClusterTime } from './cluster-time.ts'
 export { contentHash } from './content-hash.ts'
 export { DEFAULTS } from './defaults.ts'
 export { DISK_STATES, type DiskState, type DiskStats, isBelowReserve } from './disk-state.ts'

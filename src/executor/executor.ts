@@ -46,7 +46,7 @@ const CONFLICTS_BEFORE_HALVING = 4
 const CONFLICTS_MAX = 40
 const BACKOFF_MS_MAX = 50
 
-export interface ExecutorOptions extends Pick<ExecutorContext, 'router' | 'clock' | 'random' | 'formats'> {
+export interface ExecutorOptions extends Pick<ExecutorContext, 'router' | 'clock' | 'random'> {
   /** The machines that share the store's thread. */
   readonly machines: MachineTable
   /** Runs further machines, with other names. The executor closes it. */
@@ -157,7 +157,7 @@ export class Executor {
   #isDraining = false
 
   constructor(options: ExecutorOptions) {
-    const { router, clock, random, formats, machines, modules, memoryBytes, logger } = options
+    const { router, clock, random, machines, modules, memoryBytes, logger } = options
     const hosts: MachineHost[] = [new LocalHost(machines, clock), ...(modules === undefined ? [] : [modules])]
     this.#hosts = new Map(hosts.flatMap((host) => host.names.map((name) => [name, host])))
     this.stats = new MachineStats([...this.#hosts.keys()], clock, logger)
@@ -168,7 +168,6 @@ export class Executor {
       router,
       clock,
       random,
-      formats,
       pool,
       stats: this.stats,
       client: new RouterClient(router, async () => {}),

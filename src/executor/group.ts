@@ -4,15 +4,7 @@
  * command's uncommitted write.
  */
 import type { Key } from '../../shard-map/index.ts'
-import {
-  type Clock,
-  FORMAT_STAGED_RECEIPTS,
-  type FormatsInUse,
-  LIMITS,
-  type MemoryPool,
-  present,
-  type Random,
-} from '../base/index.ts'
+import { type Clock, LIMITS, type MemoryPool, present, type Random } from '../base/index.ts'
 import type { Client } from '../client/index.ts'
 import type { KvReceipt, ReceiptConflict } from '../machine/index.ts'
 import { type CommandOutcome, decodeOutcome, encodeOutcome, FlotillaError } from '../protocol/index.ts'
@@ -28,7 +20,6 @@ export interface ExecutorContext {
   readonly client: Client
   readonly clock: Clock
   readonly random: Random
-  readonly formats: FormatsInUse
   /** The memory of running groups. */
   readonly pool: MemoryPool
   readonly stats: MachineStats
@@ -160,10 +151,9 @@ export class Group {
     { transaction, needsCommit }: Evaluation,
     items: readonly KvReceipt[],
   ): Promise<readonly (ReceiptConflict | undefined)[] | undefined> {
-    const { router, formats } = this.#context
-    const canStage = (): boolean => formats.unavailableReason(FORMAT_STAGED_RECEIPTS) === undefined
+    const { router } = this.#context
     const timeoutMs = this.#timeoutMs
-    const receipts = { instance: this.#instance, items, canStage }
+    const receipts = { instance: this.#instance, items }
     if (items.length > 0) return (await router.commitReceipts(transaction, receipts, { timeoutMs })).conflicts
     if (needsCommit) await router.commit(transaction, { timeoutMs, revisions: false })
     return undefined

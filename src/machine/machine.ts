@@ -75,8 +75,6 @@ export interface StateMachine<Result = unknown> {
    * replica would diverge from upgraded ones. Returns undefined for all other input, valid or not.
    */
   unknown?(command: Uint8Array): string | undefined
-  /** The cluster format version that `command` requires. Inspects only its header. */
-  format?(command: Uint8Array): number
   /** Returns a copy of the command that includes the leader's cluster time. */
   stamped?(command: Uint8Array, ttlStartMs: number): Uint8Array
   /** The keys whose whole values the command reads, once for each operation. */

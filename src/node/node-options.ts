@@ -54,11 +54,8 @@ export interface NodeOptions
   ) => Promise<Transport>
   /** Enables identity checks. Omit it if no other process can have the same id. */
   readonly shared?: SharedId
-  /**
-   * Makes a newly bootstrapped cluster upgrade its format version as soon as all stores support it, instead of on first
-   * use. A new cluster needs no downgrade path, and a store failure could otherwise block the first watch or TTL.
-   */
-  readonly startsWithNewestFormat?: boolean
+  /** The newest format that the store reads. The simulator sets it to model the next release. */
+  readonly formatRead?: number | undefined
 }
 
 /** Options for detecting a duplicate store id, caused by misconfiguration or a copied directory. */

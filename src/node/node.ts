@@ -253,6 +253,7 @@ function createStore(resources: Resources, rpc: RpcRecorder | undefined, identit
     transport,
     memory: new MemoryBudget(clock, options.memoryBytes),
     formatMark: storage.formatMark,
+    formatRead: options.formatRead,
     revocationFile: storage.revocation,
     events,
     logger,
@@ -410,12 +411,11 @@ async function startReplicas(
   identity: Identity,
   placement: PlacementService,
 ): Promise<void> {
-  const { options, closers } = resources
+  const { closers } = resources
   const found = await mayBootstrap(resources, store, identity)
   // Another instance may have superseded this one during the wait.
   if (closers.isClosing || store.state !== 'starting') return
   await store.start(placement, found, identity.guard?.setBack)
-  if (found && options.startsWithNewestFormat) store.formats.requestNewest()
 }
 
 /** Returns whether this store may bootstrap the cluster. Rejects if its id is registered with other data. */
@@ -436,10 +436,7 @@ async function mayBootstrap(
   if (verdict === undefined)
     decision.then((late) => {
       if (late.kind === 'refuse') fail(new IdentityError('STORE_MISMATCH', late.reason))
-      else if (late.kind === 'found') {
-        store.found()
-        if (options.startsWithNewestFormat) store.formats.requestNewest()
-      }
+      else if (late.kind === 'found') store.found().catch(fail)
     }, fail)
   return verdict?.kind === 'found'
 }
@@ -468,7 +465,6 @@ function createExecutor(options: NodeOptions, store: Store, router: StoreRouter)
     clock,
     random: options.random,
     machines: options.machines ?? new Map(),
-    formats: store.formats,
     leads: ({ shard, rangeEpoch }) => {
       const replica = store.replicas.get(shard)
       return replica?.isLeader === true && replica.shard.epoch.range === rangeEpoch

@@ -275,13 +275,9 @@ function serviceOptions(
 }
 
 /** Returns the node options of a store that reaches its cluster through a broker. */
-function brokerOptions(
-  config: Config,
-  logger: Logger,
-): Pick<NodeSettings, 'startsWithNewestFormat' | 'openTransport' | 'shared'> {
+function brokerOptions(config: Config, logger: Logger): Pick<NodeSettings, 'openTransport' | 'shared'> {
   const connection = natsConnection(config, logger)
   return {
-    startsWithNewestFormat: true,
     openTransport: (incarnation, instance) =>
       openNatsTransport({ ...connection, address: config.store.id, incarnation, role: 'store', ...instance }),
     shared: {

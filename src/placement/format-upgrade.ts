@@ -1,23 +1,25 @@
+/**
+ * Raises the cluster format to the driver's newest as soon as every store reads it. A store must never receive a log
+ * entry in a format that it cannot read, not even after a downgrade:
+ *
+ * 1. If every store that may hold replicas is reachable and reads the format, all are told to mark their directories.
+ * 2. Releases without the format now reject those directories, and a new store must mark its own before it registers.
+ * 3. When all stores have confirmed their marks, the version is committed to group 1 and distributed like a setting.
+ *
+ * Until step 1 nothing is written, and a downgrade remains possible. The state here is reset on each leadership change.
+ *
+ * Two cases do not wait for an absent store. Every supported peer reads `FORMAT_BASELINE`, so that is committed at once.
+ * An initial member that has never registered is given a few seconds, so that a new cluster has the newest format even
+ * if that member starts much later. It marks its directory before it founds the cluster or registers.
+ */
 import { isBootstrapped, type ShardMap, type StoreId, type StoreInfo, shardsOnStore } from '../../shard-map/index.ts'
-import { FORMAT_FIRST } from '../base/index.ts'
+import { FORMAT_BASELINE } from '../base/index.ts'
 import type { PlacementResult } from '../machine/index.ts'
 import { formatInUse, type PlacementCommand, type PlacementMachine, raiseFormat } from '../machine/index.ts'
 import type { FormatsResponse, StoreFormats, StoreHeartbeat } from '../protocol/index.ts'
 import { SUSPECT_AFTER_MS } from './liveness.ts'
 import type { PlacementOptions } from './options.ts'
 
-/**
- * Upgrades the cluster format version on first use of a feature that needs it. An older release would treat log entries
- * in a newer format as corruption, so it must never receive one:
- *
- * 1. A store requests a format in its heartbeat. If every store that may hold replicas is reachable and supports it,
- *    all stores are instructed to mark their data directories with it.
- * 2. Older releases now reject those directories, and a new store must mark its directory before it is registered.
- * 3. When all stores have confirmed their marks, the new version is committed to group 1 and distributed like a
- *    setting.
- *
- * Until step 1 nothing is written, and a downgrade remains possible. The state here is reset on each leadership change.
- */
 interface FormatReport {
   readonly ms: number
   readonly info: StoreInfo
@@ -26,22 +28,21 @@ interface FormatReport {
 
 interface Blocker {
   readonly text: string
-  /** True if only a directory mark is missing, which resolves itself once marking is requested. */
-  readonly isMark: boolean
+  /** A missing `mark` resolves itself once marking is requested. */
+  readonly lacks: 'support' | 'report' | 'mark'
 }
 
-/** How far the placement leader has applied its log. */
-interface LeaderProgress {
+/** The state of the placement leader. */
+interface Leader {
+  /** The newest format that it reads. */
+  readonly newest: number
   /** It has applied the entries of all earlier terms. */
   readonly isCaughtUp: boolean
   /** It has applied its whole log, and no registration is in progress. */
   readonly isSettled: boolean
 }
 
-const STORES_UNKNOWN: Blocker = { text: 'the placement driver is starting', isMark: false }
-
-/** Assumed for releases whose heartbeats have no format information. */
-const LEGACY_FORMATS: StoreFormats = { reads: FORMAT_FIRST, marked: FORMAT_FIRST, wanted: undefined }
+const STORES_UNKNOWN: Blocker = { text: 'the placement driver is starting', lacks: 'report' }
 
 type Propose = (command: PlacementCommand, done: (result: PlacementResult | undefined) => void) => void
 
@@ -49,18 +50,16 @@ export class FormatUpgrade {
   readonly #options: Pick<PlacementOptions, 'clock' | 'logger' | 'events'>
   readonly #propose: Propose
   readonly #reports = new Map<StoreId, FormatReport>()
-  /** Stores that have requested a newer format. */
-  readonly #requesters = new Set<StoreId>()
   readonly #refused = new Set<StoreId>()
   /** Admitted stores whose registration may still commit, with the newest format that each can read. */
   readonly #joining = new Map<StoreId, number>()
   /** The format with which directories must currently be marked. */
-  #markFormat = FORMAT_FIRST
+  #markFormat = FORMAT_BASELINE
   /** The highest format proposed. It may commit at any time, even if the proposal timed out. */
-  #proposed = FORMAT_FIRST
+  #proposed = FORMAT_BASELINE
   #isProposing = false
   /** The highest mark that `takeNewMark` has reported. */
-  #announcedMark = FORMAT_FIRST
+  #announcedMark = FORMAT_BASELINE
   #isWaitingForLog = false
   #sinceMs = 0
 
@@ -71,44 +70,41 @@ export class FormatUpgrade {
 
   reset(): void {
     this.#reports.clear()
-    this.#requesters.clear()
     this.#refused.clear()
     this.#joining.clear()
-    this.#markFormat = FORMAT_FIRST
-    this.#proposed = FORMAT_FIRST
+    this.#markFormat = FORMAT_BASELINE
+    this.#proposed = FORMAT_BASELINE
     this.#isProposing = false
-    this.#announcedMark = FORMAT_FIRST
+    this.#announcedMark = FORMAT_BASELINE
     this.#isWaitingForLog = false
     this.#sinceMs = this.#options.clock.nowMs()
   }
 
   /** Processes a heartbeat and advances the upgrade. `raised` is called when a new version has committed. */
   onHeartbeat(
-    { info, formats = LEGACY_FORMATS }: Pick<StoreHeartbeat, 'info' | 'formats'>,
+    { info, formats }: Pick<StoreHeartbeat, 'info' | 'formats'>,
     machine: PlacementMachine,
-    { isCaughtUp, isSettled }: LeaderProgress,
+    { newest, isCaughtUp, isSettled }: Leader,
     raised: () => void,
   ): FormatsResponse {
     const ms = this.#options.clock.nowMs()
-    this.#reports.set(info.id, { ms, info, formats })
-    if (formats.wanted === undefined) this.#requesters.delete(info.id)
-    else this.#requesters.add(info.id)
+    if (formats !== undefined) this.#reports.set(info.id, { ms, info, formats })
     if (isSettled) this.#joining.clear()
-    const inUse = formatInUse(machine.config)
+    // A mark cannot be undone, and a stale map or the empty one before bootstrap may omit a store.
+    const knowsStores = isCaughtUp && isBootstrapped(machine.map)
+    const recorded = formatInUse(machine.config)
+    if (knowsStores && recorded < FORMAT_BASELINE) this.#raise(machine, FORMAT_BASELINE, raised)
+    const inUse = Math.max(recorded, FORMAT_BASELINE)
     this.#markFormat = inUse
     this.#announcedMark = Math.max(this.#announcedMark, inUse)
     this.#isWaitingForLog = false
-    // A mark cannot be undone, and a stale map or the empty one before bootstrap may omit a store on an older release.
-    const knowsStores = isCaughtUp && isBootstrapped(machine.map)
-    let blockedReason: string | undefined
-    for (const format of this.#wantedAbove(inUse, ms)) {
-      const found = knowsStores ? this.#findBlocker(machine.map, format, ms) : STORES_UNKNOWN
-      if (found?.isMark !== false) this.#markFormat = Math.max(this.#markFormat, format)
-      if (found === undefined && isSettled) this.#raise(machine, format, raised)
-      if (found === undefined && !isSettled) this.#isWaitingForLog = true
-      if (format === formats.wanted) blockedReason = found?.text
-    }
-    return { mark: this.#needed, blockedReason }
+    if (newest <= inUse) return { mark: this.#needed, blockedReason: undefined }
+    const blocker = knowsStores ? this.#findBlocker(machine.map, newest, ms) : STORES_UNKNOWN
+    if (blocker === undefined || blocker.lacks === 'mark') this.#markFormat = newest
+    if (blocker === undefined && isSettled) this.#raise(machine, newest, raised)
+    else this.#isWaitingForLog = blocker === undefined
+    if (formats?.reads !== newest) return { mark: this.#needed, blockedReason: undefined }
+    return { mark: this.#needed, blockedReason: blocker?.text, isSupported: blocker?.lacks !== 'support' }
   }
 
   /** Whether all marks are confirmed, so that the next heartbeat after the pending proposals completes the upgrade. */
@@ -143,44 +139,36 @@ export class FormatUpgrade {
     return Math.max(this.#markFormat, this.#proposed)
   }
 
-  #wantedAbove(inUse: number, nowMs: number): ReadonlySet<number> {
-    const wanted = new Set<number>()
-    for (const id of this.#requesters) {
-      const report = this.#reports.get(id)
-      if (report === undefined || nowMs - report.ms >= SUSPECT_AFTER_MS) this.#requesters.delete(id)
-      else if (report.formats.wanted !== undefined && report.formats.wanted > inUse) wanted.add(report.formats.wanted)
-    }
-    return wanted
-  }
-
-  /** Returns the reason why `format` cannot be enabled yet. It is included in the requesting client's error. */
+  /** Returns the most lasting reason why `format` cannot be adopted yet. Clients see it in their errors. */
   #findBlocker(map: ShardMap, format: number, nowMs: number): Blocker | undefined {
+    // A new leader may not have received every store's first heartbeat yet.
+    const isEarly = nowMs - this.#sinceMs < SUSPECT_AFTER_MS
+    let absent: Blocker | undefined
     let unmarked: Blocker | undefined
     for (const store of map.stores) {
       if (!mayHoldReplicas(store, map)) continue
       const { id } = store
+      const isRegistered = store.incarnation !== ''
       const report = this.#reports.get(id)
       const isFresh = report !== undefined && nowMs - report.ms < SUSPECT_AFTER_MS
-      if (!isFresh || (store.incarnation !== '' && report.info.incarnation !== store.incarnation)) {
-        // A new leader may not have received every store's first heartbeat yet.
-        const isEarly = nowMs - this.#sinceMs < SUSPECT_AFTER_MS
-        const hint = 'its release may not support this format, so start or decommission it'
-        return {
-          text: isEarly ? `store ${id} has not sent a heartbeat yet` : `store ${id} is unreachable; ${hint}`,
-          isMark: false,
-        }
-      }
-      if (report.formats.reads < format) {
+      if (!isFresh || (isRegistered && report.info.incarnation !== store.incarnation)) {
+        const text = isEarly ? 'has not sent a heartbeat yet' : 'is unreachable; start or decommission it'
+        if (isRegistered || isEarly) absent ??= { text: `store ${id} ${text}`, lacks: 'report' }
+      } else if (report.formats.reads < format) {
         const text = `store ${id} runs release ${report.info.version}, which does not support this format; upgrade that store`
-        return { text, isMark: false }
+        return { text, lacks: 'support' }
+      } else if (report.formats.marked < format) {
+        unmarked ??= { text: `store ${id} is preparing the upgrade`, lacks: 'mark' }
       }
-      if (report.formats.marked < format) unmarked ??= { text: `store ${id} is preparing the upgrade`, isMark: true }
     }
     for (const [id, reads] of this.#joining) {
       if (reads < format)
-        return { text: `store ${id} is joining with an older release; upgrade that store`, isMark: false }
+        return {
+          text: `store ${id} is joining, and does not support this format; upgrade that store`,
+          lacks: 'support',
+        }
     }
-    return unmarked
+    return absent ?? unmarked
   }
 
   #raise(machine: PlacementMachine, format: number, raised: () => void): void {

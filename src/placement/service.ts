@@ -7,12 +7,11 @@ import {
   type StoreId,
   type StoreInfo,
 } from '../../shard-map/index.ts'
-import { alignedDelayMs, assert, FORMAT_TTL, type Policy, type Timer, unreachable } from '../base/index.ts'
+import { alignedDelayMs, assert, type Policy, type Timer, unreachable } from '../base/index.ts'
 import {
   assignIdentity,
   clusterIdentityIn,
   encodePlacementCommand,
-  formatInUse,
   type PlacementCommand,
   PlacementMachine,
   type PlacementResult,
@@ -237,7 +236,7 @@ export class PlacementService implements PlacementHandler {
     this.#takeReports(map)
     if (replica.appliedTerm === replica.raft.term) this.#policy.record(this.#machine(replica))
     this.#driver.act(this.#machine(replica))
-    const timeMs = formatInUse(this.#machine(replica).config) < FORMAT_TTL ? undefined : this.#time.takeCheckpoint()
+    const timeMs = this.#time.takeCheckpoint()
     if (timeMs !== undefined) this.#propose({ kind: 'note-time', ms: timeMs }, () => {})
     else if (this.#time.isStarting) void this.checkpointTime(EARLY_CHECKPOINT_MS)
   }
@@ -245,9 +244,9 @@ export class PlacementService implements PlacementHandler {
   checkpointTime(advanceMsMin = 1): Promise<void> | undefined {
     const replica = this.#replica()
     if (replica?.isLeader !== true) return undefined
-    const { map, config, timeMs } = this.#machine(replica)
+    const { map, timeMs } = this.#machine(replica)
     const others = map.stores.filter(({ id, state }) => id !== this.#store?.id && state !== 'gone').map(({ id }) => id)
-    const ms = formatInUse(config) < FORMAT_TTL ? undefined : this.#time.confirmedTime(others)
+    const ms = this.#time.confirmedTime(others)
     if (ms === undefined || ms < timeMs + advanceMsMin) return undefined
     const committed = new Promise<void>((resolve) => this.#propose({ kind: 'note-time', ms }, () => resolve()))
     // With other stores, the quorum may already have stopped.
@@ -323,14 +322,15 @@ export class PlacementService implements PlacementHandler {
 
   #heartbeat(call: Call, heartbeat: StoreHeartbeat): void {
     const replica = this.#replica()
-    assert(replica !== undefined, 'a heartbeat reached a store without a replica of group 1')
+    assert(this.#store !== undefined && replica !== undefined, 'a heartbeat reached a store without group 1')
     const machine = this.#machine(replica)
     const { map, config } = machine
     // Raft §8: a leader's state is current once it has applied an entry of its own term.
     const isCaughtUp = replica.appliedTerm === replica.raft.term
     // With the whole log applied, no registration can be pending, not even from a proposal that timed out.
     const isSettled = replica.appliedIndex === replica.raft.lastIndex && !this.#registration.isBusy
-    const formats = this.#formats.onHeartbeat(heartbeat, machine, { isCaughtUp, isSettled }, () =>
+    const newest = this.#store.formats.reads
+    const formats = this.#formats.onHeartbeat(heartbeat, machine, { newest, isCaughtUp, isSettled }, () =>
       this.#publisher.publish(machine, () => {}),
     )
     const isRemoved = (shard: Shard): boolean => isMergedAway(shard, map)

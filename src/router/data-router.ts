@@ -13,7 +13,7 @@ import {
 } from '../protocol/index.ts'
 import { sendAtomicBatch } from './atomic-batch.ts'
 import { withReservation } from './backpressure.ts'
-import { Ingestion } from './bulk/ingest.ts'
+import { ingest } from './bulk/ingest.ts'
 import { ClusterAdmin } from './cluster-admin.ts'
 import { commit } from './commit.ts'
 import { coordinate } from './coordinate.ts'
@@ -88,7 +88,6 @@ export class DataRouter implements StoreRouter {
   readonly locks: LockResolver
   readonly #rounds: BarrierRounds
   readonly #snapshots: Snapshots
-  readonly #ingestion: Ingestion
 
   /** `close` releases the resources that this router owns. */
   constructor(context: RoutingContext, locks: LockResolver, close: () => Promise<void>) {
@@ -100,7 +99,6 @@ export class DataRouter implements StoreRouter {
     this.#watches = new WatchHub(context)
     this.#rounds = new BarrierRounds(context)
     this.#snapshots = new Snapshots(context, this.#rounds)
-    this.#ingestion = new Ingestion(context, this)
   }
 
   get(
@@ -328,7 +326,7 @@ export class DataRouter implements StoreRouter {
   }
 
   ingest(puts: Parameters<StoreRouter['ingest']>[0], options: CallOptions): Promise<void> {
-    return this.#ingestion.write(puts, options)
+    return ingest(this.#context, puts, options)
   }
 
   raiseRevisions(revision: number, options: CallOptions = {}): Promise<void> {

@@ -89,8 +89,6 @@ export interface CallTarget<Kind extends RequestKind> {
   readonly store?: StoreId | undefined
   /** The reply to assume if `store` is unreachable, or if the receiver runs a release that lacks the request. */
   readonly unserved?: ReplyTo<NoInfer<Kind>>
-  /** Set if the caller has an alternative to the request, so that the call must not wait for a format upgrade. */
-  readonly hasFallback?: boolean
 }
 
 export class RoutedCall<Kind extends RequestKind> {
@@ -405,7 +403,10 @@ export class RoutedCall<Kind extends RequestKind> {
       this.#onUnknownOutcome(error)
       return
     }
-    this.#lastError = error
+    // A leader of 0.7.0 gives this reason until the cluster's setting has been raised. A client of 0.7.0 that saw it
+    // would switch to another protocol for its locks and queues.
+    const { reason, ...withoutReason } = error
+    this.#lastError = reason === 'format-pending' ? withoutReason : error
     switch (error.code) {
       case 'NOT_LEADER': {
         const known = error.leader
@@ -436,7 +437,7 @@ export class RoutedCall<Kind extends RequestKind> {
         return
       case 'NOT_READY':
       case 'DRAINING':
-        if ((error.outcome === 'unknown' && !this.#target.isRead) || this.#stopsWaitingForFormat(error)) {
+        if ((error.outcome === 'unknown' && !this.#target.isRead) || error.reason === 'upgrade-required') {
           this.#fail(error)
           return
         }
@@ -462,13 +463,6 @@ export class RoutedCall<Kind extends RequestKind> {
       default:
         this.#fail(namingOlderStore(error, store))
     }
-  }
-
-  /** A format upgrade gets half of the timeout, which leaves the caller time for a fallback. */
-  #stopsWaitingForFormat({ reason }: ErrorValue): boolean {
-    if (reason !== 'format-pending') return reason === 'upgrade-required'
-    if (this.#target.hasFallback === true) return true
-    return this.#context.clock.nowMs() + BACKOFF_MS_MAX >= (this.account.startedMs + this.#deadlineMs) / 2
   }
 
   #retryUnlessLeaderless(): void {

@@ -19,8 +19,6 @@ export interface Scatter<Item, Result, Kind extends RequestKind> {
   readonly options: CallOptions
   /** Set for an idempotent write. */
   readonly retry?: IdempotentRetry | undefined
-  /** See `CallTarget`. */
-  readonly hasFallback?: boolean
   request(shard: Shard, part: readonly Item[], which: Part): RequestOf<Kind>
   /** One result per item of the part. */
   results(reply: ReplyTo<NoInfer<Kind>>, which: Part): readonly Result[]
@@ -172,17 +170,15 @@ class PartTarget<Item, Result, Kind extends RequestKind> implements CallTarget<K
   readonly isRead: boolean
   readonly anyReplica: boolean
   readonly retry: IdempotentRetry | undefined
-  readonly hasFallback: boolean
   readonly #job: Job<Item, Result, Kind>
   readonly #part: Part
   readonly #items: readonly Item[]
 
   constructor(job: Job<Item, Result, Kind>, part: Part) {
-    const { items, isRead, anyReplica, hasFallback = false } = job.work
+    const { items, isRead, anyReplica } = job.work
     this.isRead = isRead
     this.anyReplica = anyReplica
     this.retry = part.retry
-    this.hasFallback = hasFallback
     this.#job = job
     this.#part = part
     this.#items = part.positions.map((position) => present(items[position], 'item'))

@@ -407,11 +407,6 @@ export interface Router {
   close(): Promise<void>
 }
 
-export interface Receipts extends InstanceReceipts {
-  /** Whether the cluster format lets a participant other than the primary store them. Requests that format if not. */
-  canStage(): boolean
-}
-
 /** The additional operations that a store needs from its local router. */
 export interface StoreRouter extends Router {
   readonly locks: LockResolver
@@ -421,7 +416,7 @@ export interface StoreRouter extends Router {
    */
   commitReceipts(
     request: CommitRequest,
-    receipts: Receipts,
+    receipts: InstanceReceipts,
     options: WriteCallOptions,
   ): Promise<CommitResponse & { readonly conflicts?: readonly (ReceiptConflict | undefined)[] }>
 }

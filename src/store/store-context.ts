@@ -3,7 +3,7 @@
  * interface; components declare any further dependencies themselves.
  */
 import type { Shard, ShardMap, StoreId, StoreInfo } from '../../shard-map/index.ts'
-import type { ClusterTime, FormatsInUse } from '../base/index.ts'
+import type { ClusterTime } from '../base/index.ts'
 import type { StateMachine } from '../machine/index.ts'
 import type { DiagnosticsTopic, MapCache, Reply, Request, StoreInstance } from '../protocol/index.ts'
 import type { DiskLimits, DiskRole, DiskSpace, FormatMark, LogLimits, SmallRecord } from '../storage/index.ts'
@@ -30,7 +30,7 @@ export interface StoreOptions extends LoopDependencies {
   /** Keeps the latest revocation of a token. Absent if the data does not survive a restart either. */
   readonly revocationFile?: SmallRecord | undefined
   /** The newest format that the store can read. Defaults to that of this release. */
-  readonly formatRead?: number
+  readonly formatRead?: number | undefined
   /** Creates a group's state machine from its saved state. */
   readonly createMachine: (shard: Shard, saved: Uint8Array) => StateMachine
   /** Returns the known instance of a store, which may be this one. */
@@ -58,7 +58,8 @@ export interface StoreContext {
   /** Quarantined groups and the reasons. */
   readonly damaged: ReadonlyMap<number, string>
   readonly map: MapCache
-  readonly formats: FormatsInUse
+  /** The format in the cluster's settings, and the newest that this store reads. */
+  readonly formats: { readonly inUse: number; readonly reads: number }
   readonly time: ClusterTime
   readonly loop: Loop
   readonly budgets: SnapshotBudgets

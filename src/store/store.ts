@@ -134,8 +134,7 @@ export class Store implements RequestContext {
     this.#table = table
     this.replicas = replicas
     this.damaged = damaged
-    const { formats, time } = this
-    this.loop = new Loop({ ...options, formats, time, storeId: this.id, replicas, hooks: this.#hooks() })
+    this.loop = new Loop({ ...options, time: this.time, storeId: this.id, replicas, hooks: this.#hooks() })
     this.#lifecycle = new Lifecycle(this, {
       table,
       fence: this.fence,
@@ -370,6 +369,8 @@ export class Store implements RequestContext {
    */
   async start(placement: PlacementHandler | undefined, found: boolean, rollback?: DirectoryRollback): Promise<void> {
     assert(this.#state === 'starting', `a store can be started only once, but is ${this.#state}`)
+    await this.formats.markDirectory(found)
+    if (this.state !== 'starting') return
     this.#placement = placement
     this.#isNew = this.#isEmpty()
     if (!this.#isNew) this.loop.liveness.restarted()
@@ -389,7 +390,8 @@ export class Store implements RequestContext {
   }
 
   /** Bootstraps the cluster when the store learns only after startup that it is an initial member. */
-  found(): void {
+  async found(): Promise<void> {
+    if (this.#state === 'running' && !this.#isConfirmed) await this.formats.markDirectory(true)
     if (this.#state !== 'running' || this.#isConfirmed) return
     this.#isConfirmed = true
     // The data store reports a disk failure itself, which ends the process.

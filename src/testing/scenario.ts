@@ -4,7 +4,6 @@
  */
 
 import { PLACEMENT_SHARD, sameShard } from '../../shard-map/index.ts'
-import { FORMAT_TTL } from '../base/index.ts'
 import {
   checkAudits,
   checkHistory,
@@ -182,11 +181,9 @@ function checkHistories(world: World): Verdict {
 
 /**
  * Checks that keys expire promptly in every shard of a healed cluster. It retries after a change of placement leader,
- * which must first re-establish cluster time. It is skipped if a lost store blocks the format upgrade for TTLs.
+ * which must first re-establish cluster time.
  */
 async function checkExpiry(world: World): Promise<void> {
-  const isInUse = world.stores.some(({ node }) => (node?.store.formats.inUse ?? 0) >= FORMAT_TTL)
-  if (!isInUse) return
   for (let attempt = 1; !world.isOver; attempt++) {
     await within(world, SETTLE_MS_MAX, 'every store knows the time', () => withoutTime(world))
     const term = driverTerm(world)

@@ -58,7 +58,7 @@ function startBackup(router: Router): RunningBackup {
 }
 
 test('a shop with 200 callers runs beside workers, watchers, snapshots, a backup and a move', () =>
-  TestCluster.with({ stores: 4, startsWithNewestFormat: true, placement: { schedulers: [] } }, async (cluster) => {
+  TestCluster.with({ stores: 4, placement: { schedulers: [] } }, async (cluster) => {
     const shards = await cluster.split(await onlyShard(cluster), ...SHOP_SPLIT_KEYS)
     await cluster.settle(shards.length)
     for (const [i, { id }] of shards.entries()) await cluster.router.admin.transferLeader(id, `s${i + 1}`)

@@ -60,14 +60,14 @@ async function contend(cluster: TestCluster, deltasOf: (caller: number) => [stri
 }
 
 test('no caller on one key starves, although a third of them are closer to the leader', async () => {
-  await TestCluster.with({ startsWithNewestFormat: true }, async (cluster) => {
+  await TestCluster.with({}, async (cluster) => {
     cluster.hub.policy = ({ from, to }) => (from === 'r0' || to === 'r0' ? [0] : undefined)
     await contend(cluster, () => [['a', 1]])
   })
 })
 
 test('no transfer among four accounts in different shards starves', async () => {
-  await TestCluster.with({ startsWithNewestFormat: true }, async (cluster) => {
+  await TestCluster.with({}, async (cluster) => {
     await cluster.split(present(cluster.store('s1').map.map.shards[0], 'a shard').id, ...ACCOUNTS.slice(1))
     await cluster.settle(ACCOUNTS.length)
     const account = (index: number): string => present(ACCOUNTS[index % ACCOUNTS.length], 'an account')
@@ -85,7 +85,7 @@ function seededTransact({ client }: TestCluster): (run: (tx: Tx) => Promise<void
 }
 
 test('close interrupts the backoff of a function that overwrites its own read', async () => {
-  await TestCluster.with({ startsWithNewestFormat: true }, async (cluster) => {
+  await TestCluster.with({}, async (cluster) => {
     addLatency(cluster)
     const options = { clock: systemClock, random: cluster.random }
     const transport = openMemoryTransport(cluster.hub, { ...options, clusterId: 'test', address: 'r', incarnation: '' })
@@ -105,7 +105,7 @@ test('close interrupts the backoff of a function that overwrites its own read', 
 })
 
 test('transactions that scan a prefix and add a key need fewer than three runs each', async () => {
-  await TestCluster.with({ startsWithNewestFormat: true }, async (cluster) => {
+  await TestCluster.with({}, async (cluster) => {
     addLatency(cluster)
     const commit = seededTransact(cluster)
     let runs = 0
@@ -122,7 +122,7 @@ test('transactions that scan a prefix and add a key need fewer than three runs e
 })
 
 test('transactions that only read a range receive their conflicts together', async () => {
-  await TestCluster.with({ startsWithNewestFormat: true }, async (cluster) => {
+  await TestCluster.with({}, async (cluster) => {
     addLatency(cluster)
     const lose = async (_: unknown, i: number): Promise<number> => {
       const request = { if: [{ prefix: 'p/', holds: [] }], then: [{ op: 'put', key: `q/${i}`, value: '' }] } as const

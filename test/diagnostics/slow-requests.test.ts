@@ -50,7 +50,6 @@ async function openMember(id: string, hub: ReturnType<typeof createMemoryHub>): 
       overlayBytes: 1024 * 1024,
       bootstrap: { stores: STORES, replicas: 3, shards: 1 },
       raft: RAFT_SETTINGS_DEFAULT,
-      startsWithNewestFormat: true,
       ...world,
       logger: silentLogger,
       events: silentEvents,

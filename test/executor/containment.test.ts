@@ -1,7 +1,6 @@
 /** Faults, pauses, memory and retries of machines that share the store's thread. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FORMAT_EXTENDED, FORMAT_STAGED_RECEIPTS } from '../../src/base/index.ts'
 import { defineMachine, type Tx } from '../../src/client/index.ts'
 import { LocalHost, toMachineTable } from '../../src/executor/index.ts'
 import { decodeOutcome } from '../../src/protocol/index.ts'
@@ -115,29 +114,27 @@ test('a scan continues across pages in both directions', async () => {
   })
 })
 
-for (const format of [FORMAT_EXTENDED, FORMAT_STAGED_RECEIPTS]) {
-  test(`format ${format}: instances increment a total in another shard exactly once`, async () => {
-    const machines = machinesOf((tx, key) => {
-      if (key.length === 2) tx.put(key, 'written')
-      tx.increment('total')
-    })
-    await TestCluster.with({ machines, formatRead: () => format }, async (cluster) => {
-      const { client } = cluster
-      const send = (i: number) => client.execute('m', `a${i}`, null, { idempotencyKey: 'k', timeout: 30_000 })
-      await cluster.split(2, 'm')
-      await cluster.settle(2)
-      await send(0)
-      await delay(3_000)
-      const before = (await client.getEntry('total'))?.revision ?? 0
-      await all(20, send)
-      // A lock would have consumed a revision.
-      if (format === FORMAT_STAGED_RECEIPTS) assert.equal((await client.getEntry('total'))?.revision, before + 19)
-      for (const store of ['s1', 's2', 's3']) await cluster.restart(store)
-      await all(20, send)
-      assert.deepEqual([await client.json().get('total'), await client.count({ prefix: 'a' })], [20, 10])
-    })
+test('instances increment a total in another shard exactly once', async () => {
+  const machines = machinesOf((tx, key) => {
+    if (key.length === 2) tx.put(key, 'written')
+    tx.increment('total')
   })
-}
+  await TestCluster.with({ machines }, async (cluster) => {
+    const { client } = cluster
+    const send = (i: number) => client.execute('m', `a${i}`, null, { idempotencyKey: 'k', timeout: 30_000 })
+    await cluster.split(2, 'm')
+    await cluster.settle(2)
+    await send(0)
+    await delay(3_000)
+    const before = (await client.getEntry('total'))?.revision ?? 0
+    await all(20, send)
+    // A lock would have consumed a revision.
+    assert.equal((await client.getEntry('total'))?.revision, before + 19)
+    for (const store of ['s1', 's2', 's3']) await cluster.restart(store)
+    await all(20, send)
+    assert.deepEqual([await client.json().get('total'), await client.count({ prefix: 'a' })], [20, 10])
+  })
+})
 
 test('concurrent gets of a command share one read, and their copies are limited', async (t) => {
   const machines = machinesOf(async (tx, count) =>

@@ -31,7 +31,7 @@ function scripted(name: string, body: (run: Run, cluster: TestCluster) => Promis
         }
         return JSON.parse(await cluster.router.execute(command, { idempotencyKey }))
       }
-      // Enables the cluster format, and teaches the routers the leader and the cluster time.
+      // Teaches the routers the leader and the cluster time.
       await run(() => null, 'warm-up')
       await body(run, cluster)
     }),

@@ -1,173 +1,247 @@
-/**
- * Cluster format upgrades. A format is enabled only after every store supports it and has marked its data directory.
- */
+/** Cluster formats: the baseline needs no store's consent, and a later format is adopted once every store reads it. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  type EventRecord,
-  type EventSink,
-  FORMAT_FIRST,
-  FORMAT_READ,
-  FORMAT_TTL,
-  FORMAT_WATCH,
-} from '../../src/base/index.ts'
-import { poll } from '../../tools/dev/cluster/poll.ts'
+import { type EventSink, FORMAT_BASELINE, FORMAT_FIRST, silentLogger } from '../../src/base/index.ts'
+import { FormatUpgrade } from '../../src/placement/format-upgrade.ts'
+import { errorValue } from '../../src/protocol/index.ts'
+import { Collection, Queue } from '../../src/recipes/index.ts'
+import { MemoryFormatMark } from '../../src/storage/index.ts'
+import { Formats } from '../../src/store/heartbeats/formats.ts'
+import { SettingsCache } from '../../src/store/heartbeats/settings-cache.ts'
+import { delay, poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster } from '../support/cluster/test-cluster.ts'
 import { scaled } from '../support/scale.ts'
 
+const NEXT = 12
+const IDS = ['s1', 's2', 's3']
 const WAIT_MS = 20_000
-const LATER_MS = 1_500
+/** Longer than the driver takes to suspect a store. */
+const LATER_MS = 5_000
 
-/** Collects events of one type from all stores. */
-function hear(type: EventRecord['type'], take: () => void): EventSink {
-  return {
-    emit: (event) => {
-      if (event.type === type) take()
-    },
-    wants: () => true,
-  }
+/** Calls `take` for each event of one type. */
+function hear(type: string, take: (data: unknown) => void): EventSink {
+  return { emit: (event) => event.type === type && take(event.data), wants: () => true }
 }
 
-/**
- * Requests the TTL format on a store until the rejection matches `whyNot` or, if that is undefined, until it succeeds.
- */
-async function insist(cluster: TestCluster, id: string, whyNot: RegExp | undefined): Promise<void> {
-  let last: string | undefined
-  await poll(`the TTL format on ${id}: ${whyNot}`, WAIT_MS, () => {
-    last = cluster.store(id).formats.unavailableReason(FORMAT_TTL)
-    return whyNot === undefined ? last === undefined : last !== undefined && whyNot.test(last)
-  })
-}
-
-async function usedEverywhere(cluster: TestCluster): Promise<void> {
-  await poll('every store uses the TTL format', WAIT_MS, () =>
-    cluster.runningStores().every(({ formats }) => formats.inUse === FORMAT_TTL),
+function adopted(cluster: TestCluster, format: number): Promise<unknown> {
+  return poll(`every store uses format ${format}`, WAIT_MS, () =>
+    cluster.runningStores().every(({ formats }) => formats.inUse === format),
   )
 }
 
-test('a format is enabled on first use, after every directory is marked', async () => {
-  const marks: number[][] = []
-  const events = hear('formats_raised', () => marks.push(ids.map((id) => cluster.markOf(id))))
-  const ids = ['s1', 's2', 's3']
-  let cluster: TestCluster
-  await TestCluster.with({ events }, async (running) => {
-    cluster = running
-    assert.deepEqual(
-      ids.map((id) => [cluster.markOf(id), cluster.store(id).formats.inUse]),
-      ids.map(() => [FORMAT_FIRST, FORMAT_FIRST]),
-      'an unused format must not prevent a downgrade',
-    )
-    assert.match(cluster.store('s2').formats.unavailableReason(FORMAT_TTL) ?? '', /preparing/)
-    await insist(cluster, 's2', undefined)
-    await usedEverywhere(cluster)
-    assert.deepEqual(marks, [ids.map(() => FORMAT_TTL)])
-    await cluster.restart('s1')
-    await usedEverywhere(cluster)
-  })
-})
+/** Waits until the gate of the next format on `id` names the obstacle, and returns the reason of its error. */
+async function gated(cluster: TestCluster, id: string, obstacle: RegExp): Promise<string | undefined> {
+  const rejection = () => cluster.store(id).formats.rejection(NEXT, 2)
+  await poll(`${id} reports ${obstacle}`, WAIT_MS, () => obstacle.test(rejection()?.message ?? ''))
+  assert.deepEqual([rejection()?.code, rejection()?.outcome, rejection()?.leader], ['NOT_READY', 'none', id])
+  return rejection()?.reason
+}
 
-test('an unreachable store blocks the upgrade and is named in the reason', async () => {
-  await TestCluster.with({}, async (cluster) => {
-    const away = (await cluster.leaderStore(1)) === 's3' ? 's2' : 's3'
-    cluster.crash(away)
-    await insist(cluster, 's1', new RegExp(`store ${away} .*decommission`))
-    for (const { formats } of cluster.runningStores()) assert.equal(formats.inUse, FORMAT_FIRST)
-    assert.equal(cluster.markOf(away), FORMAT_FIRST)
-    await cluster.start(away)
-    await insist(cluster, 's1', undefined)
-    assert.equal(cluster.markOf(away), FORMAT_TTL)
-  })
-})
-
-test('during a rolling upgrade, the format waits for the last store on the older release', async () => {
+/** Stores that read the baseline until `upgrade` restarts them. */
+function releases() {
   const upgraded = new Set<string>()
-  const formatRead = (id: string): number => (upgraded.has(id) ? FORMAT_READ : FORMAT_FIRST)
-  await TestCluster.with({ formatRead }, async (cluster) => {
-    const load = cluster.load('upgrade', ['a', 'k', 'q'], Math.min(8, 1 + scaled(1)), Math.max(4, 20 / scaled(1)))
-    for (const id of ['s1', 's2', 's3']) {
+  return {
+    upgraded,
+    formatRead: (id: string): number => (upgraded.has(id) ? NEXT : FORMAT_BASELINE),
+    async upgrade(cluster: TestCluster, id: string): Promise<void> {
       await cluster.stop(id)
       upgraded.add(id)
       await cluster.start(id)
-      if (upgraded.size < 3) await insist(cluster, id, /store s\d .*release 0\b/)
-      for (const each of ['s1', 's2', 's3']) {
-        const { inUse } = cluster.store(each).formats
-        assert(upgraded.size === 3 || (inUse === FORMAT_FIRST && cluster.markOf(each) === FORMAT_FIRST), each)
-      }
-      await load.succeed(20)
+    },
+  }
+}
+
+function usersOf({ client }: TestCluster): Collection<{ email: string }> {
+  return new Collection(client, 'users', { indexes: { email: { fields: ['email'] } } })
+}
+
+/** Uses a feature of each format up to the baseline, across two shards. */
+async function useEveryFeature(cluster: TestCluster): Promise<void> {
+  const { client, router } = cluster
+  const users = usersOf(cluster)
+  await users.create('bob', { email: 'bob@example.com' })
+  assert.deepEqual(await users.get('bob'), { email: 'bob@example.com' })
+  const watch = client.text().watch({ prefix: 'session' })
+  await watch.next()
+  await client.put('session', 'ann', { ttl: 1, idempotencyKey: 'k' })
+  const types: string[] = []
+  for await (const event of watch) if ('key' in event && types.push(event.type) === 2) break
+  assert.equal(await client.get('session'), undefined)
+  assert.equal(await client.increment('n', 2), 2)
+  await (await client.lock('lock', { ttl: 5 })).release()
+  await new Queue(client, 'jobs').push('job', { idempotencyKey: 'j' })
+  await router.raiseRevisions(1_000)
+  await router.ingest([{ kind: 'put', key: 'z', value: Buffer.from('v'), condition: { kind: 'none' } }], {})
+  assert.equal(await client.text().get('z'), 'v')
+  await router.position({ start: '', end: undefined }, 'linearizable', {})
+}
+
+test('a lone store grows to three, and then serves every feature without its founder', async () => {
+  const placement = { schedulers: ['repair'] } as const
+  const options = { founders: 1, late: ['s2', 's3'], placement, placementOf: () => ({ replicas: 3 }) }
+  await TestCluster.with(options, async (cluster) => {
+    await usersOf(cluster).create('ann', { email: 'ann@example.com' })
+    for (const id of ['s2', 's3']) await cluster.start(id)
+    const { id } = await cluster.router.locate('users/')
+    for (const shard of [1, id]) {
+      await poll('three voters', 120_000, async () => {
+        const { replicas } = (await cluster.leader(shard)).shard
+        return replicas.filter(({ role }) => role === 'voter').length === 3
+      })
     }
-    await insist(cluster, 's1', undefined)
-    await usedEverywhere(cluster)
+    await cluster.split(id, 'users/id/')
+    await cluster.settle(2)
+    await cluster.router.admin.map()
+    cluster.crash('s1')
+    await delay(2 * LATER_MS)
+    await useEveryFeature(cluster)
+  })
+})
+
+test('leaders serve every feature while the setting is still at the first format', async (t) => {
+  // Like a driver of 0.7.0 that waits for an absent store.
+  t.mock.method(FormatUpgrade.prototype, 'onHeartbeat', () => ({ mark: FORMAT_FIRST, blockedReason: 'absent' }))
+  t.mock.method(FormatUpgrade.prototype, 'admits', () => true)
+  await TestCluster.with({ stores: 4, founders: 3, shards: 1 }, async (cluster) => {
+    await cluster.split((await cluster.router.locate('users/')).id, 'users/id/')
+    await useEveryFeature(cluster)
+    await adopted(cluster, FORMAT_FIRST)
+    assert.equal(cluster.markOf('s4'), FORMAT_BASELINE, 'a store marks its directory without being asked')
+  })
+})
+
+test('a store asks a driver of 0.7.0 for the baseline only, and regards that driver as lacking the next format', () => {
+  const options = { logger: silentLogger, formatMark: new MemoryFormatMark(), formatRead: NEXT }
+  const settings = new SettingsCache()
+  const formats = new Formats({ id: 's1', options, settings }, () => {})
+  assert.equal(formats.report.wanted, FORMAT_BASELINE)
+  assert.equal(formats.rejection(FORMAT_BASELINE, 2), undefined)
+  settings.learn({ version: 1, settings: new Map([['cluster.formats', FORMAT_BASELINE]]) })
+  assert.equal(formats.report.wanted, undefined)
+  formats.onResponse({ mark: FORMAT_FIRST, blockedReason: undefined }, 's2')
+  assert.equal(formats.rejection(NEXT, 2)?.reason, 'upgrade-required')
+})
+
+test('a router waits for a leader of 0.7.0 that awaits its format, and does not pass on the reason', async (t) => {
+  await TestCluster.with({ stores: 1, shards: 1 }, async (cluster) => {
+    const store = cluster.store('s1')
+    const pending = errorValue('NOT_READY', 'pending', { reason: 'format-pending', leader: 's1' })
+    const gate = t.mock.method(store.reserve, 'rejection', () => pending)
+    const error = await cluster.client.increment('n', 1, { timeout: 1_000 }).catch((error) => error)
+    assert.deepEqual([error.code, error.outcome, error.reason], ['NOT_READY', 'none', undefined])
+    const waiting = cluster.client.increment('n', 1, { timeout: 10_000 })
+    await delay(7_000)
+    gate.mock.restore()
+    assert.equal(await waiting, 1)
+  })
+})
+
+test('a rolling upgrade adopts the next format by itself, after the last store and all marks', async () => {
+  const { formatRead, upgrade } = releases()
+  const marks: number[][] = []
+  let cluster: TestCluster | undefined
+  const events = hear('formats_raised', () => cluster && marks.push(IDS.map((id) => cluster?.markOf(id) ?? 0)))
+  await TestCluster.with({ formatRead, events }, async (running) => {
+    await adopted(running, FORMAT_BASELINE)
+    cluster = running
+    const load = running.load('upgrade', ['a', 'k', 'q'], Math.min(8, 1 + scaled(1)), Math.max(4, 20 / scaled(1)))
+    for (const id of ['s1', 's2']) {
+      await upgrade(running, id)
+      await load.succeed(20)
+      assert.equal(await gated(running, id, /store s[23] .*upgrade that store/), 'upgrade-required')
+      for (const each of IDS) assert.equal(running.markOf(each), FORMAT_BASELINE, 'a downgrade is still possible')
+    }
+    await upgrade(running, 's3')
+    await adopted(running, NEXT)
+    assert.deepEqual(marks, [[NEXT, NEXT, NEXT]])
+    for (const { formats } of running.runningStores()) assert.equal(formats.rejection(NEXT, 2), undefined)
     await load.verify()
   })
 })
 
-for (const older of ['s1', 's2', 's3']) {
-  test(`a bootstrap marks no directory with a format that the founder ${older} cannot read`, async () => {
-    const formatRead = (id: string): number => (id === older ? FORMAT_FIRST : FORMAT_TTL)
-    await TestCluster.with({ formatRead, startsWithNewestFormat: true }, async (cluster) => {
-      await insist(cluster, older === 's1' ? 's2' : 's1', new RegExp(`store ${older} runs release 0`))
-      for (const id of ['s1', 's2', 's3']) assert.equal(cluster.markOf(id), FORMAT_FIRST, id)
+test('an upgraded driver names the store that lacks the next format, and then the one that is unreachable', async () => {
+  const { formatRead, upgrade, upgraded } = releases()
+  await TestCluster.with({ stores: 4, founders: 3, formatRead }, async (cluster) => {
+    await poll('s4 is registered', WAIT_MS, () => cluster.store('s1').map.map.stores.length === 4)
+    for (const id of IDS) await upgrade(cluster, id)
+    assert.equal(await gated(cluster, 's1', /store s4 runs release/), 'upgrade-required')
+    cluster.crash('s4')
+    assert.equal(await gated(cluster, 's1', /store s4 is unreachable/), undefined)
+    assert.equal(cluster.markOf('s1'), FORMAT_BASELINE)
+    upgraded.add('s4')
+    await cluster.start('s4')
+    await adopted(cluster, NEXT)
+  })
+})
+
+test('an upgraded store that has stopped since its last heartbeat blocks the next format', async () => {
+  const { formatRead, upgrade } = releases()
+  await TestCluster.with({ stores: 5, founders: 3, formatRead }, async (cluster) => {
+    await poll('all are registered', WAIT_MS, () => cluster.store('s1').map.map.stores.length === 5)
+    for (const id of [...IDS, 's4']) await upgrade(cluster, id)
+    await delay(LATER_MS)
+    cluster.crash('s4')
+    await delay(LATER_MS)
+    await upgrade(cluster, 's5')
+    await gated(cluster, 's1', /store s4 is unreachable/)
+    assert.equal(cluster.markOf('s1'), FORMAT_BASELINE)
+  })
+})
+
+for (const older of IDS) {
+  test(`a bootstrap adopts no format that the founder ${older} cannot read`, async () => {
+    await TestCluster.with({ formatRead: (id) => (id === older ? FORMAT_BASELINE : NEXT) }, async (cluster) => {
+      await delay(LATER_MS)
+      await adopted(cluster, FORMAT_BASELINE)
+      const id = older === 's1' ? 's2' : 's1'
+      assert.equal(await gated(cluster, id, new RegExp(`store ${older} `)), 'upgrade-required')
     })
   })
 }
 
+test('a new cluster has the newest format, even if an initial member has not started', async () => {
+  await TestCluster.with({ formatRead: () => NEXT, late: ['s3'] }, async (cluster) => {
+    assert.equal(cluster.markOf('s1'), NEXT, 'a founder marks its directory before it has a replica')
+    await adopted(cluster, NEXT)
+  })
+})
+
 for (const delayMs of [0, 500, 1_000, 1_500]) {
   test(`a new cluster adopts the newest format promptly when its last founder starts ${delayMs} ms late`, async () => {
-    await TestCluster.with(
-      { formatRead: () => FORMAT_TTL, startsWithNewestFormat: true, late: ['s3'] },
-      async (cluster) => {
-        // In virtual time. The regular heartbeat interval is one second.
-        await new Promise((resolve) => setTimeout(resolve, delayMs))
-        await cluster.start('s3')
-        await poll('s3 is marked', WAIT_MS, () => cluster.markOf('s3') === FORMAT_TTL)
-        await new Promise((resolve) => setTimeout(resolve, 400))
-        for (const { formats } of cluster.runningStores()) assert.equal(formats.inUse, FORMAT_TTL)
-      },
-    )
+    await TestCluster.with({ formatRead: () => NEXT, late: ['s3'] }, async (cluster) => {
+      // In virtual time. The regular heartbeat interval is one second.
+      await delay(delayMs)
+      await cluster.start('s3')
+      await delay(500)
+      for (const { formats } of cluster.runningStores()) assert.equal(formats.inUse, NEXT)
+    })
   })
 }
 
-test('an unsupported format does not block the upgrade to a lower one', async () => {
-  const formatRead = (id: string): number => (id === 's3' ? FORMAT_TTL : FORMAT_WATCH)
-  await TestCluster.with({ formatRead }, async (cluster) => {
-    const { formats } = cluster.store('s1')
-    assert.match(formats.unavailableReason(FORMAT_WATCH) ?? '', /preparing/)
-    await insist(cluster, 's1', undefined)
-    await poll('s3 is named', WAIT_MS, () => /s3 runs release 0/.test(formats.unavailableReason(FORMAT_WATCH) ?? ''))
-    assert.deepEqual([formats.inUse, cluster.markOf('s1')], [FORMAT_TTL, FORMAT_TTL])
-  })
-})
-
-test('a joining store marks its directory first, and an older release cannot join', async () => {
+test('a joining store marks its directory first, and one that lacks the format cannot join', async () => {
   const marks: number[] = []
-  const events = hear('store_registered', () => marks.push(cluster?.markOf('s4') ?? 0))
   let cluster: TestCluster | undefined
-  const late = ['s4', 's5']
-  const formatRead = (id: string): number => (id === 's5' ? FORMAT_FIRST : FORMAT_READ)
-  await TestCluster.with({ stores: 5, founders: 3, late, events, formatRead }, async (running) => {
-    await insist(running, 's1', undefined)
+  const events = hear('store_registered', () => cluster && marks.push(cluster.markOf('s4')))
+  const formatRead = (id: string): number => (id === 's5' ? FORMAT_BASELINE : NEXT)
+  await TestCluster.with({ stores: 5, founders: 3, late: ['s4', 's5'], events, formatRead }, async (running) => {
+    await adopted(running, NEXT)
     cluster = running
     const isRegistered = (id: string): boolean =>
       running.store('s1').map.map.stores.some((store) => store.id === id && store.incarnation !== '')
-    marks.length = 0
     await running.start('s5')
     await running.start('s4')
     await poll('s4 is registered', WAIT_MS, () => isRegistered('s4'))
-    assert.deepEqual(marks, [FORMAT_TTL])
-    await new Promise((resolve) => setTimeout(resolve, LATER_MS))
-    assert.equal(isRegistered('s5'), false)
-    assert.equal(running.markOf('s5'), FORMAT_FIRST)
+    assert.deepEqual(marks, [NEXT])
+    await delay(LATER_MS)
+    assert.deepEqual([isRegistered('s5'), running.markOf('s5')], [false, FORMAT_BASELINE])
   })
 })
 
-test('a lock reports why a new cluster cannot adopt its format, and succeeds once it can', async () => {
-  await TestCluster.with({ late: ['s3'], startsWithNewestFormat: true }, async (cluster) => {
-    const { client } = cluster
-    for (const wait of [0, 10_000]) {
-      const expected = { code: 'NOT_READY', outcome: 'none', message: /store s3 is unreachable/ }
-      await assert.rejects(client.lock('lock', { ttl: 5, wait }), expected)
-    }
-    await cluster.start('s3')
-    await (await client.lock('lock', { ttl: 5 })).release()
+test('a store that joins uses the format of its cluster, although it reads a newer one', async () => {
+  const formatRead = (id: string): number => (id === 's4' ? NEXT : FORMAT_BASELINE)
+  await TestCluster.with({ stores: 4, founders: 3, formatRead }, async (cluster) => {
+    await delay(LATER_MS)
+    await adopted(cluster, FORMAT_BASELINE)
+    assert.equal(cluster.markOf('s4'), FORMAT_BASELINE)
   })
 })

@@ -16,7 +16,7 @@ const keyAt = (i: number): string => `k/${String(i).padStart(6, '0')}`
 /** Each test requires that `k/` is empty when it begins. */
 const withSharedCluster = shareCluster({ broker: ANY_BROKER, shards: 1 })
 
-/** Connects to a follower's gateway, and adopts the cluster format that large commands need. */
+/** Connects to a follower's gateway. */
 function withFollower(run: (db: Client, killLeader: () => Promise<void>) => Promise<void>): Promise<void> {
   return withSharedCluster(async (cluster) => {
     const leader = await poll('a leader', 60_000, async () => (await cluster.dataShards())[0]?.leader ?? undefined)

@@ -33,7 +33,7 @@ function testWith(protocols: readonly Protocol[], name: string, body: (fixture: 
     test(`${protocol}: ${name}`, async (t) => {
       const arrivals = t.mock.method(WaitList.prototype, 'add').mock
       const waiting = () => (arrivals.calls.at(-1)?.this as WaitList | undefined)?.size
-      await TestCluster.with({ stores: 1, startsWithNewestFormat: true }, async (cluster) => {
+      await TestCluster.with({ stores: 1 }, async (cluster) => {
         const db = cluster.client
         await body({
           protocol,

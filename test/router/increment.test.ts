@@ -1,12 +1,10 @@
 /** Increments and `keepTtl` through the public client. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FORMAT_REVISIONS } from '../../src/base/index.ts'
 import { type Client, FlotillaError } from '../../src/index.ts'
 import { Counter } from '../../src/recipes/index.ts'
 import { text } from '../support/bytes.ts'
 import { testBothClients, times } from '../support/cluster/both-clients.ts'
-import { TestCluster } from '../support/cluster/test-cluster.ts'
 
 const OUT_OF_RANGE = { code: 'PRECONDITION_FAILED', reason: 'out-of-range', outcome: 'none' }
 
@@ -127,15 +125,6 @@ testBothClients('increments', {
     await db.put('n', '41\n')
     assert.equal(await new Counter(db, 'n').add(), 42)
   },
-})
-
-test('before format 8, increments are rejected and a Counter falls back, keeping the TTL', async () => {
-  await TestCluster.with({ formatRead: () => FORMAT_REVISIONS }, async ({ client }) => {
-    await client.put('n', '1', { ttl: 600 })
-    await assert.rejects(client.increment('n'), { code: 'NOT_READY', reason: 'upgrade-required', outcome: 'none' })
-    assert.equal(await new Counter(client, 'n').add(2), 3)
-    await assertTtl(client, 'n', 600)
-  })
 })
 
 test('the timeout of a Counter covers all retries, and an unknown outcome is not retried', async () => {

@@ -78,7 +78,7 @@ for (const end of ['keep running', 'lose power'] as const) {
   test(`every kind of call finds the new stores when the old ones ${end}`, async () => {
     const machines = () => [defineMachine({ name: 'echo', apply: (_tx, _key, command: number) => command })]
     const options = { stores: 6, late: NEW, shards: 2, machines, placement: { schedulers: [] } }
-    await TestCluster.with({ ...options, startsWithNewestFormat: true }, async (cluster) => {
+    await TestCluster.with(options, async (cluster) => {
       await cluster.client.put('a', 'A')
       await cluster.client.put('d', 'D')
       const clients = await Promise.all(
@@ -130,7 +130,7 @@ test('the router of a store finds the only replica after its store was decommiss
 })
 
 test('writes share one probe of a silent store, which needs no placement driver and keeps their deadline', async (t) => {
-  const options = { stores: 5, shards: 1, startsWithNewestFormat: true, placement: { schedulers: [] } }
+  const options = { stores: 5, shards: 1, placement: { schedulers: [] } }
   await TestCluster.with(options, async (cluster) => {
     await poll('five stores', WAIT_MS, () => cluster.store('s1').map.map.stores.length === 5)
     await cluster.move(PLACEMENT_SHARD, 's2', 's4')

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
-import { DEFAULTS, FORMAT_FIRST, FORMAT_TTL, silentEvents, silentLogger } from '../../src/base/index.ts'
+import { DEFAULTS, FORMAT_BASELINE, FORMAT_READ, silentEvents, silentLogger } from '../../src/base/index.ts'
 import { openStore } from '../../src/index.ts'
 import { openNode } from '../../src/node/node.ts'
 import { LevelKvStore } from '../../src/storage/engines/level/index.ts'
@@ -70,7 +70,7 @@ function markOf(directory: string): unknown {
   return (JSON.parse(readFileSync(path.join(directory, 'flotilla.json'), 'utf8')) as { format: unknown }).format
 }
 
-test('the log of a killed 0.3.0 store is replayed, and the first batch of many reads adopts format 9', async (t) => {
+test('the log of a killed 0.3.0 store is replayed', async (t) => {
   const directory = temporaryDirectory(t)
   // Its last entry has 100 touches of a 1 MiB value, 100 increments and a put.
   unpack('format-8', directory)
@@ -79,10 +79,8 @@ test('the log of a killed 0.3.0 store is replayed, and the first batch of many r
     const found: Record<string, string> = {}
     for await (const { key, value } of store.text().scan()) found[key] = value
     assert.deepEqual(found, { apple: KEYS.apple, count: '1', large: 'replaced', 'large/count': '100' })
-    assert.equal(markOf(directory), 8)
     await store.batch(new Array(65).fill({ op: 'increment', key: 'count' }), { timeout: 60_000 })
     assert.equal(await store.text().get('count'), '66')
-    await poll('the directory is marked', 60_000, () => markOf(directory) === 9)
   } finally {
     await store.close()
   }
@@ -116,12 +114,12 @@ async function withNode(
   }
 }
 
-test('the log of a killed 0.4.0 store is replayed, and only an ingest adopts format 10', async (t) => {
+test('the log of a killed 0.4.0 store is replayed', async (t) => {
   const directory = temporaryDirectory(t)
   // Its last entries delete 598 keys as a range, a third of them with a TTL, and put `last`.
   unpack('format-9', directory)
   const expected = { apple: KEYS.apple, count: '65', last: 'value of last', 'range/100': 'v', 'range/699': 'v' }
-  const check = async (contents: Record<string, string>, format: number): Promise<void> => {
+  const check = async (contents: Record<string, string>): Promise<void> => {
     const store = await openStore(directory, { shards: 3 })
     try {
       const found: Record<string, string> = {}
@@ -132,15 +130,13 @@ test('the log of a killed 0.4.0 store is replayed, and only an ingest adopts for
     } finally {
       await store.close()
     }
-    assert.equal(markOf(directory), format)
   }
-  await check(expected, 9)
+  await check(expected)
   await withNode(directory, async ({ router }) => {
     const put = { kind: 'put', key: 'kiwi', value: Buffer.from(KEYS.kiwi), condition: { kind: 'none' } } as const
-    const marked = poll('the directory is marked', 60_000, () => markOf(directory) === 10)
-    await Promise.all([router.ingest([put], { timeoutMs: 60_000 }), marked])
+    await router.ingest([put], { timeoutMs: 60_000 })
   })
-  await check({ ...expected, kiwi: KEYS.kiwi }, 10)
+  await check({ ...expected, kiwi: KEYS.kiwi })
 })
 
 test('the log of a killed 0.5.0 store is replayed, and only compression adopts format 11', async (t) => {
@@ -154,10 +150,10 @@ test('the log of a killed 0.5.0 store is replayed, and only compression adopts f
     mango: KEYS.mango,
     session: 'version 4',
   }
-  for (const [options, format] of [
-    [{}, 10],
-    [{ compression: 'snappy' }, 11],
-    [{}, 11],
+  for (const [options, isCompressed] of [
+    [{}, false],
+    [{ compression: 'snappy' }, true],
+    [{}, true],
   ] as const) {
     const store = await openStore(directory, { shards: 3, ...options })
     try {
@@ -167,22 +163,19 @@ test('the log of a killed 0.5.0 store is replayed, and only compression adopts f
     } finally {
       await store.close()
     }
-    assert.equal(markOf(directory), format)
+    assert.equal(markOf(directory) === 11, isCompressed)
   }
 })
 
-test('a directory from before TTLs opens intact, and is upgraded only on their first use', async (t) => {
+test('a directory of cluster format 1 opens intact, is marked at once, and is not compressed', async (t) => {
   const directory = temporaryDirectory(t)
   unpack('format-2', directory)
-  for (const format of [FORMAT_FIRST, FORMAT_TTL]) {
-    const store = await openStore(directory, { shards: 3 })
-    const found: Record<string, string> = {}
-    for await (const { key, value } of store.scan()) found[Buffer.from(key).toString()] = Buffer.from(value).toString()
-    await store.close()
-    assert.deepEqual(found, { ...KEYS, yam: 'value of yam' })
-    assert.equal(markOf(directory), format)
-    await withNode(directory, ({ store }) =>
-      poll('TTLs are available', 5_000, () => store.formats.unavailableReason(FORMAT_TTL) === undefined),
-    )
-  }
+  assert.equal(markOf(directory), 1)
+  await using store = await openStore(directory, { shards: 3 })
+  assert.ok(Number(markOf(directory)) >= FORMAT_BASELINE, 'marked before the first request')
+  const found: Record<string, string> = {}
+  for await (const { key, value } of store.text().scan()) found[key] = value
+  assert.deepEqual(found, { ...KEYS, yam: 'value of yam' })
+  await store.put('session', 'ann', { ttl: 60, timeout: 60_000 })
+  await poll('the newest format is adopted', 60_000, () => markOf(directory) === FORMAT_READ)
 })

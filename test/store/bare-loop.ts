@@ -1,5 +1,5 @@
 /** A `Loop` with stubbed dependencies, for testing it without a store. */
-import { FORMAT_READ, MemoryBudget, SeededRandom, silentEvents, silentLogger } from '../../src/base/index.ts'
+import { MemoryBudget, SeededRandom, silentEvents, silentLogger } from '../../src/base/index.ts'
 import type { DataStore, LogStore } from '../../src/storage/index.ts'
 import { RAFT_SETTINGS_DEFAULT, type Replica } from '../../src/store/replica/replica.ts'
 import { Loop } from '../../src/store/turn/loop.ts'
@@ -12,7 +12,6 @@ export function bareLoop(
 ): Loop {
   const { clock, log = { dirty: false }, hooks = {}, replicas = new Map() } = given
   return new Loop({
-    formats: { inUse: FORMAT_READ, unavailableReason: () => undefined },
     memory: new MemoryBudget(clock),
     storeId: 's1',
     raft: RAFT_SETTINGS_DEFAULT,

@@ -1,7 +1,6 @@
 /** A write with an idempotency key is applied once and returns the same result when retried after cluster changes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FORMAT_DEDUP, FORMAT_TTL } from '../../src/base/index.ts'
 import { encodeKvCommand, type KvOperation } from '../../src/machine/index.ts'
 import { FlotillaError } from '../../src/protocol/index.ts'
 import { bytes } from '../support/bytes.ts'
@@ -129,18 +128,5 @@ test('a write with an implausible start time has no effect and receives the clus
     const { clockMs } = reply.result
     assert(clockMs > 0 && clockMs < 600_000, `${clockMs} ms`)
     assert.equal(await textOf(cluster, 'a'), '1')
-  })
-})
-
-test('idempotent writes are rejected while a store cannot read deduplication records', async () => {
-  const formatRead = (store: string): number => (store === 's3' ? FORMAT_TTL : FORMAT_DEDUP)
-  await TestCluster.with({ formatRead }, async ({ router, client }) => {
-    const write = router.put('a', bytes('x'), NONE, { idempotencyKey: 'k', timeoutMs: 1_500 })
-    const refusal = await write.catch((error: unknown) => error)
-    assert(refusal instanceof FlotillaError, String(refusal))
-    assert.deepEqual([refusal.code, refusal.outcome], ['NOT_READY', 'none'])
-    assert.match(refusal.message, /s3/)
-    await client.put('a', 'y')
-    assert.equal((await client.getEntry('a'))?.revision, 1)
   })
 })

@@ -1,12 +1,11 @@
-/** Ingestion on clusters in virtual time: the format upgrade and its fallback, watches, TTLs, splits and crashes. */
+/** Ingestion on clusters in virtual time: watches, TTLs, splits and crashes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FORMAT_INGEST } from '../../src/base/index.ts'
 import { decodeKvCommand } from '../../src/machine/index.ts'
 import { delay, poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster, WAIT_MS } from '../support/cluster/test-cluster.ts'
 
-const OPTIONS = { startsWithNewestFormat: true, placement: { schedulers: [] } }
+const OPTIONS = { placement: { schedulers: [] } }
 const STORES = ['s1', 's2', 's3']
 
 const keysOf = (count: number): string[] => Array.from({ length: count }, (_, i) => `k${10_000 + i}`)
@@ -17,10 +16,6 @@ function ingest({ router }: TestCluster, keys: readonly string[], value: string,
     keys.map((key) => ({ ...put, key })),
     {},
   )
-}
-
-function adopted(cluster: TestCluster, format = FORMAT_INGEST): Promise<unknown> {
-  return poll('the format', WAIT_MS, () => cluster.runningStores().every(({ formats }) => formats.inUse === format))
 }
 
 /** Returns the kinds of the commands that `work` appends to the log of the first shard. */
@@ -39,32 +34,8 @@ async function contents({ client }: TestCluster): Promise<string[]> {
   return lines
 }
 
-test('an ingest uses batches until the cluster has adopted the format that it requests', async () => {
-  let olderFormat = FORMAT_INGEST - 1
-  const formatRead = (id: string): number => (id === 's3' ? olderFormat : FORMAT_INGEST)
-  await TestCluster.with({ formatRead, placement: { schedulers: [] } }, async (cluster) => {
-    const keys = keysOf(1_200)
-    const written = (value: string): Promise<string[]> => loggedBy(cluster, () => ingest(cluster, keys, value))
-    for (const value of ['pending', 'blocked']) {
-      const startedMs = performance.now()
-      assert.deepEqual(await written(value), ['operations', 'operations'])
-      assert.ok(performance.now() - startedMs < 1_000, 'it does not wait for the format, in virtual time')
-      assert.equal((await contents(cluster)).filter((line) => line.endsWith(value)).length, keys.length)
-      await delay(3_000)
-    }
-    assert.ok(STORES.every((id) => cluster.markOf(id) < FORMAT_INGEST))
-    olderFormat = FORMAT_INGEST
-    await cluster.restart('s3')
-    await ingest(cluster, keys, 'requested')
-    await adopted(cluster)
-    await delay(3_000)
-    assert.deepEqual(await written('block'), ['ingest', 'ingest'])
-  })
-})
-
 test('a watch reports each record of a block and of a range delete, with its previous value', async () => {
   await TestCluster.with(OPTIONS, async (cluster) => {
-    await adopted(cluster)
     const keys = keysOf(300)
     await ingest(cluster, keys.slice(0, 150), 'old')
     for (const { options } of cluster.runningStores()) await options.data.flush()
@@ -86,7 +57,6 @@ test('a watch reports each record of a block and of a range delete, with its pre
 
 test('ingested records survive a split under a stale map and a crash of all stores, and then expire', async () => {
   await TestCluster.with(OPTIONS, async (cluster) => {
-    await adopted(cluster)
     const keys = keysOf(600)
     const { id } = await cluster.router.locate('k')
     await ingest(cluster, keys, 'permanent')
@@ -105,16 +75,14 @@ test('ingested records survive a split under a stale map and a crash of all stor
   })
 })
 
-for (const format of [FORMAT_INGEST - 1, FORMAT_INGEST])
-  test(`a full disk fails an ingest in format ${format}`, async () => {
-    let availableBytes = 2 ** 36
-    const diskSpace = () => ({ capacityBytes: 2 ** 37, availableBytes })
-    await TestCluster.with({ ...OPTIONS, diskSpace, formatRead: () => format }, async (cluster) => {
-      await adopted(cluster, format)
-      availableBytes = 900 * 2 ** 20
-      await poll('the disks are full', WAIT_MS, () => STORES.every((id) => cluster.store(id).disk.state === 'full'))
-      await delay(200)
-      await assert.rejects(ingest(cluster, keysOf(200), 'v'), { code: 'DISK_FULL' })
-      assert.deepEqual(await contents(cluster), [])
-    })
+test('a full disk fails an ingest', async () => {
+  let availableBytes = 2 ** 36
+  const diskSpace = () => ({ capacityBytes: 2 ** 37, availableBytes })
+  await TestCluster.with({ ...OPTIONS, diskSpace }, async (cluster) => {
+    availableBytes = 900 * 2 ** 20
+    await poll('the disks are full', WAIT_MS, () => STORES.every((id) => cluster.store(id).disk.state === 'full'))
+    await delay(200)
+    await assert.rejects(ingest(cluster, keysOf(200), 'v'), { code: 'DISK_FULL' })
+    assert.deepEqual(await contents(cluster), [])
   })
+})

@@ -1,7 +1,7 @@
 /** A range delete makes a single pass, so keys written behind its cursor survive. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FORMAT_EXTENDED, FORMAT_REVISIONS, LIMITS } from '../../src/base/index.ts'
+import { LIMITS } from '../../src/base/index.ts'
 import { encodeKvCommand } from '../../src/machine/index.ts'
 import { decodeReply, encodeReply, type Reply } from '../../src/protocol/index.ts'
 import { TestCluster } from '../support/cluster/test-cluster.ts'
@@ -53,15 +53,12 @@ test('the resume key is returned only on request, because older routers cannot d
   })
 })
 
-test('slices are enlarged only in cluster format 8, and not for watches with previous values', async () => {
-  for (const [format, previous, expected] of [
-    [FORMAT_REVISIONS, false, LIMITS.rangeDeleteKeysMax],
-    [FORMAT_EXTENDED, true, LIMITS.rangeDeleteKeysMax],
-    [FORMAT_EXTENDED, false, 600],
+test('slices are enlarged except for watches with previous values', async () => {
+  for (const [previous, expected] of [
+    [true, LIMITS.rangeDeleteKeysMax],
+    [false, 600],
   ] as const) {
-    await TestCluster.with({ stores: 1, formatRead: () => format }, async (cluster) => {
-      if (format === FORMAT_EXTENDED) await cluster.client.increment('adopt the format')
-      else await cluster.router.raiseRevisions(1)
+    await TestCluster.with({ stores: 1 }, async (cluster) => {
       await fill(
         cluster,
         Array.from({ length: 600 }, (_, i) => `k${i}`),

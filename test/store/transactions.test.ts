@@ -1,7 +1,6 @@
 /** Single-shard transactions are serializable, and their retries are idempotent across shard changes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FORMAT_DEDUP, FORMAT_TRANSACTIONS } from '../../src/base/index.ts'
 import type { Tx } from '../../src/client/index.ts'
 import type { KvWrite } from '../../src/machine/index.ts'
 import { FlotillaError } from '../../src/protocol/index.ts'
@@ -231,21 +230,5 @@ test('watches receive the final values of a transaction, with previous values', 
       ['b', 'made', undefined],
     ])
     await watch.return?.()
-  })
-})
-
-test('transactions are rejected while a store cannot read their format', async () => {
-  const formatRead = (store: string): number => (store === 's3' ? FORMAT_DEDUP : FORMAT_TRANSACTIONS)
-  await TestCluster.with({ formatRead }, async ({ router, client }) => {
-    for (const idempotencyKey of [undefined, 'k']) {
-      const request = { checks: [], ranges: [], operations: [put('a', 'x')] }
-      const refusal = await router
-        .commit(request, { idempotencyKey, timeoutMs: 1_500 })
-        .catch((error: unknown) => error)
-      assert(refusal instanceof FlotillaError, String(refusal))
-      assert.deepEqual([refusal.code, refusal.outcome], ['NOT_READY', 'none'])
-      assert.match(refusal.message, /s3/)
-    }
-    assert.equal(await client.get('a'), undefined)
   })
 })

@@ -45,6 +45,21 @@ for (const seed of [TEST_SEED, TEST_SEED + 1]) {
   })
 }
 
+test('restarts in a scenario end in a format upgrade', async () => {
+  const world = new World(drawWorld(1, { stores: 3, shards: 1, clients: 1 }), planFaults(1, []), undefined)
+  await playWorld(world, async () => {
+    const scenario = playScenario(world, { faultMs: 3_000 })
+    while (!world.hasFaults) await world.sleep(100)
+    for (const store of world.stores) {
+      store.crash('power')
+      store.start()
+    }
+    await scenario
+  })
+  assert.equal(world.failure, undefined)
+  assert.equal(world.counts.toObject()['(formats raised)'], 1)
+})
+
 test('a run whose history check is undecided fails', async () => {
   const world = new World(drawWorld(1, { stores: 1, shards: 1, clients: 1 }), planFaults(1, []), undefined)
   // The checker cannot order two appends of the same element.

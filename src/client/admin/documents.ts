@@ -63,6 +63,11 @@ export interface ClusterStatus {
     readonly message: string
     readonly advice: string
   }[]
+  /** The cluster format. A `pending` one is adopted once the stores in `waitsFor` are upgraded and running. */
+  readonly format?: {
+    readonly inUse: number
+    readonly pending?: { readonly format: number; readonly waitsFor: readonly string[] }
+  }
   /** How many stores, and whether any one zone, can fail now while every shard keeps its majority. */
   readonly tolerance?: { readonly stores: number; readonly zone: boolean; readonly summary: string }
   /** True if the responding process is cut off from the cluster. */

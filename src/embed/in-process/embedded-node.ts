@@ -47,7 +47,6 @@ export function inProcessSettings(
     bootstrap,
     ...(splits === false ? { placement: WITHOUT_SPLITS } : {}),
     raft: RAFT_SETTINGS_DEFAULT,
-    startsWithNewestFormat: cluster !== undefined,
     openTransport: async (incarnation) => {
       await cluster?.beforeConnect()
       return openMemoryTransport(hub, {

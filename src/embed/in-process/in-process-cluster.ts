@@ -122,7 +122,7 @@ async function settleAll(tasks: readonly Promise<void>[]): Promise<void> {
   for (const result of await Promise.allSettled(tasks)) if (result.status === 'rejected') throw result.reason
 }
 
-/** A new cluster also waits for its format and clock, so that TTLs and watches work even if a store is stopped at once. */
+/** A new cluster also waits for its format and clock, so that every feature works even if a store is stopped at once. */
 function untilClusterReady(nodes: readonly Node[]): Promise<void> {
   const isNew = nodes.every(({ store }) => store.isNew)
   return untilReady(nodes, ({ store, notReady }) => {

@@ -1,5 +1,5 @@
 /** Validates lock and queue operations, and passes them to their instances. See docs/internals/coordination.md. */
-import { FORMAT_EXTENDED, FORMAT_FIRST, FORMAT_TRANSACTIONS, LIMITS } from '../../base/index.ts'
+import { LIMITS } from '../../base/index.ts'
 import { isWaiting, type Operation, type OperationName, QueueLayout } from '../../protocol/coordination/index.ts'
 import { type ErrorValue, type ExecuteRequest, errorValue, invalidField, type Outcome } from '../../protocol/index.ts'
 import type { Command } from '../command.ts'
@@ -29,16 +29,11 @@ export class Coordinator {
   }
 
   submit(name: OperationName, command: Command): void {
-    const { formats, clock, onFatal } = this.#context
+    const { clock, onFatal } = this.#context
     const { request } = command
     const operation = toOperation(name, request)
-    // A round waits for its format longer than a poll lasts, so the caller would receive a timeout and not the reason.
-    const pollFormat = name === 'locks/acquire' ? FORMAT_TRANSACTIONS : FORMAT_FIRST
-    const unavailableReason = formats.unavailableReason(request.once === undefined ? pollFormat : FORMAT_EXTENDED)
     const respond = (result: object): void => command.complete({ kind: 'result', json: JSON.stringify(result) })
     if (typeof operation === 'string') command.fail(errorValue('INVALID_ARGUMENT', operation))
-    else if (unavailableReason !== undefined)
-      command.fail(errorValue('NOT_READY', unavailableReason, { reason: 'format-pending' }))
     else if (name === 'queues/time') respond({ time: Math.floor(clock.wallMs()) })
     else if (name === 'queues/counts')
       countJobs(this.#context, layoutOf(request), command.deadlineMs)

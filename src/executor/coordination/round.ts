@@ -121,8 +121,7 @@ export class Round {
       ...present(command.request.once, 'the idempotency key of a command'),
       outcome: encodeOutcome(outcome),
     }))
-    if (items.length > 0)
-      return await router.commitReceipts(request, { instance, items, canStage: () => false }, options)
+    if (items.length > 0) return await router.commitReceipts(request, { instance, items }, options)
     const isSingleRead = request.operations.length === 0 && request.checks.length <= 1
     return isSingleRead ? { results: [] } : await router.commit(request, options)
   }

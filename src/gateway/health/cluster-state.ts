@@ -1,6 +1,12 @@
 /** The input of the health model: what one process could learn about the cluster. */
 import type { Replica, Shard, ShardId, ShardMap, StoreId } from '../../../shard-map/index.ts'
-import type { Condition, ConsistencyDocument, PlacementStatus, TokenPolicy } from '../../protocol/index.ts'
+import type {
+  Condition,
+  ConsistencyDocument,
+  PlacementStatus,
+  StoreDescription,
+  TokenPolicy,
+} from '../../protocol/index.ts'
 import type {
   BackupDocument,
   FeedDocument,
@@ -37,6 +43,7 @@ export interface ClusterState {
 
 export interface StoreState extends Pick<StoreDocument, 'answers' | 'labels' | 'disk'> {
   readonly id: StoreId
+  readonly formats?: StoreDescription['formats']
   readonly tokenPolicy?: TokenPolicy | undefined
   readonly conditions: readonly Condition[]
 }

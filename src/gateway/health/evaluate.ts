@@ -4,7 +4,7 @@
  */
 
 import { PLACEMENT_SHARD, type Replica, type Shard, type ShardId, type StoreId } from '../../../shard-map/index.ts'
-import { isBelowReserve } from '../../base/index.ts'
+import { FORMAT_BASELINE, isBelowReserve } from '../../base/index.ts'
 import type { Condition, ConsistencyDocument, SettingDifference } from '../../protocol/index.ts'
 import type { FeedDocument, FindingDocument, MovementDocument, StatusDocument } from '../documents/index.ts'
 import { backupFindings } from './backups.ts'
@@ -33,6 +33,7 @@ export function evaluateHealth(state: ClusterState) {
   const { findings: availability, missing, underReplicated } = availabilityOf(state)
   const isolation = isolationOf(state)
   const leaderless = new Set(state.leaderless)
+  const format = formatOf(state)
   const findings = [
     ...consistencyFindings(state.consistency),
     ...(isolation === undefined ? [...availability, ...zoneFindings(state), ...networkFindings(state)] : [isolation]),
@@ -44,11 +45,13 @@ export function evaluateHealth(state: ClusterState) {
     ...tokenFindings(state),
     ...labelFindings(state),
     ...(state.driver?.differingSettings ?? []).map(settingFinding),
+    ...formatFindings(format?.pending),
   ]
   return {
     ...summarise(findings),
     findings,
     ...(isolation === undefined ? { tolerance: toleranceOf(state) } : { isolated: true }),
+    ...(format && { format }),
     missing,
     underReplicated,
   }
@@ -156,6 +159,32 @@ function tokenFindings({ stores, observer }: ClusterState): FindingDocument[] {
 
 function settingFinding({ name, stores }: SettingDifference): FindingDocument {
   return finding('settings-differ', name, `${name} in the configuration of ${listed(stores)} is not the value in force`)
+}
+
+type FormatDocument = NonNullable<StatusDocument['format']>
+
+/** Derived from the stores' own reports, because the driver may be the store that lacks the format. */
+function formatOf({ stores, driver }: ClusterState): FormatDocument | undefined {
+  const reports = stores.flatMap(({ formats }) => formats ?? [])
+  // Without the driver, a restarted store may not know the cluster's settings.
+  if (driver === undefined || reports.length === 0) return undefined
+  const inUse = Math.max(...reports.map((report) => report.inUse))
+  const format = Math.max(...reports.map(({ reads }) => reads))
+  if (format <= inUse) return { inUse }
+  const lacking = stores.filter(({ answers, formats }) => !answers || (formats?.reads ?? FORMAT_BASELINE) < format)
+  return { inUse, pending: { format, waitsFor: lacking.map(({ id }) => id) } }
+}
+
+function formatFindings(pending: FormatDocument['pending']): FindingDocument[] {
+  if (pending === undefined || pending.waitsFor.length === 0) return []
+  const { format, waitsFor } = pending
+  return [
+    finding(
+      'format-pending',
+      waitsFor.join(),
+      `cluster format ${format} is pending, and waits for ${listed(waitsFor)}`,
+    ),
+  ]
 }
 
 function decommissionFindings({ store, obstacle, running }: MovementDocument): FindingDocument[] {

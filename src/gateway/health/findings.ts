@@ -33,6 +33,10 @@ export const FINDINGS = {
     'info',
     '`flotilla config get NAME` shows the value in force. Give every store the same value, and restart those that change.',
   ],
+  'format-pending': [
+    'info',
+    'Upgrade, start or decommission each store that it waits for. The cluster then adopts the format by itself.',
+  ],
   'weight-invalid': ['info', 'Correct the label with `flotilla store label STORE weight=NUMBER`.'],
   'disk-stalled': [
     'critical',

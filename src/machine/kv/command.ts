@@ -10,23 +10,7 @@
  *   8  6  if the command needs it: cluster time, set by the leader
  */
 
-import {
-  extended,
-  FORMAT_DEDUP,
-  FORMAT_EXTENDED,
-  FORMAT_FIRST,
-  FORMAT_INGEST,
-  FORMAT_LOCKS,
-  FORMAT_READ_LIMIT,
-  FORMAT_REVISIONS,
-  FORMAT_STAGED_RECEIPTS,
-  FORMAT_TOUCH_REVISIONS,
-  FORMAT_TRANSACTIONS,
-  FORMAT_TTL,
-  FORMAT_WATCH,
-  LIMITS,
-  unreachable,
-} from '../../base/index.ts'
+import { extended, LIMITS, unreachable } from '../../base/index.ts'
 import type { TransactionStep } from '../machine.ts'
 import {
   decodeDeleteRange,
@@ -92,8 +76,6 @@ interface CommandSpec {
   readonly flagsMax: number
   /** Set if this release defines the flags of `extended-commands.ts` for the format. */
   readonly isExtensible?: true
-  /** The cluster format version that must be enabled before the command is proposed. */
-  readonly clusterFormat: (flags: number) => number
   readonly needsTime: (flags: number) => boolean
   /** If false, `commandPuts` need not decode the command. */
   readonly mayPut: boolean
@@ -108,7 +90,6 @@ const COMMANDS: Readonly<Record<number, CommandSpec>> = {
   [FORMAT_OPERATIONS]: {
     isExtensible: true,
     flagsMax: FLAG_ATOMIC | FLAG_READS,
-    clusterFormat: () => FORMAT_FIRST,
     needsTime: never,
     mayPut: true,
     decode: (bytes) => decodeOperations(bytes, false),
@@ -116,7 +97,6 @@ const COMMANDS: Readonly<Record<number, CommandSpec>> = {
   [FORMAT_TTL_OPERATIONS]: {
     isExtensible: true,
     flagsMax: FLAG_ATOMIC | FLAG_READS,
-    clusterFormat: () => FORMAT_TTL,
     needsTime: always,
     mayPut: true,
     decode: (bytes) => decodeOperations(bytes, true),
@@ -124,14 +104,12 @@ const COMMANDS: Readonly<Record<number, CommandSpec>> = {
   [FORMAT_DELETE_RANGE]: {
     isExtensible: true,
     flagsMax: FLAG_HAS_END,
-    clusterFormat: () => FORMAT_FIRST,
     needsTime: never,
     mayPut: false,
     decode: decodeDeleteRange,
   },
   [FORMAT_EXPIRE]: {
     flagsMax: FLAG_METADATA,
-    clusterFormat: (flags) => (flags === FLAG_METADATA ? FORMAT_DEDUP : FORMAT_TTL),
     needsTime: never,
     mayPut: false,
     decode: decodeExpire,
@@ -139,7 +117,6 @@ const COMMANDS: Readonly<Record<number, CommandSpec>> = {
   [FORMAT_PREPARE]: {
     isExtensible: true,
     flagsMax: FLAG_STAGED_RECEIPTS,
-    clusterFormat: (flags) => (flags === 0 ? FORMAT_LOCKS : FORMAT_STAGED_RECEIPTS),
     needsTime: always,
     mayPut: true,
     decode: decodePrepare,
@@ -147,7 +124,6 @@ const COMMANDS: Readonly<Record<number, CommandSpec>> = {
   [FORMAT_DECIDE]: {
     isExtensible: true,
     flagsMax: FLAG_COMMIT | FLAG_RECEIPTS,
-    clusterFormat: (flags) => (flags >= FLAG_RECEIPTS ? FORMAT_EXTENDED : FORMAT_LOCKS),
     needsTime: (flags) => flags !== 0,
     mayPut: true,
     decode: decodeDecide,
@@ -155,14 +131,12 @@ const COMMANDS: Readonly<Record<number, CommandSpec>> = {
   [FORMAT_FINISH]: {
     isExtensible: true,
     flagsMax: FLAG_COMMIT,
-    clusterFormat: () => FORMAT_LOCKS,
     needsTime: never,
     mayPut: true,
     decode: decodeFinish,
   },
   [FORMAT_WATCHED]: {
     flagsMax: FLAG_WITH_PREVIOUS,
-    clusterFormat: () => FORMAT_WATCH,
     needsTime: never,
     mayPut: false,
     decode: decodeWatched,
@@ -170,7 +144,6 @@ const COMMANDS: Readonly<Record<number, CommandSpec>> = {
   [FORMAT_IDEMPOTENT]: {
     isExtensible: true,
     flagsMax: FLAG_TRANSACTION,
-    clusterFormat: (flags) => (flags === FLAG_TRANSACTION ? FORMAT_TRANSACTIONS : FORMAT_DEDUP),
     needsTime: always,
     mayPut: true,
     decode: decodeWrapped,
@@ -178,21 +151,18 @@ const COMMANDS: Readonly<Record<number, CommandSpec>> = {
   [FORMAT_TRANSACTION]: {
     isExtensible: true,
     flagsMax: FLAG_TTL,
-    clusterFormat: () => FORMAT_TRANSACTIONS,
     needsTime: (flags) => flags === FLAG_TTL,
     mayPut: true,
     decode: decodeTransaction,
   },
   [FORMAT_RAISE_REVISION]: {
     flagsMax: 0,
-    clusterFormat: () => FORMAT_REVISIONS,
     needsTime: never,
     mayPut: false,
     decode: decodeRaise,
   },
   [FORMAT_BLOCK]: {
     flagsMax: FLAG_BLOCK_TTLS,
-    clusterFormat: () => FORMAT_INGEST,
     needsTime: (flags) => flags === FLAG_BLOCK_TTLS,
     mayPut: true,
     decode: decodeIngest,
@@ -285,15 +255,6 @@ export function isForeignCommand(bytes: Uint8Array): boolean {
   return flagsOf(bytes) !== bytes[1] && spec.isExtensible !== true
 }
 
-/** The cluster format version that must be enabled before the command is proposed. */
-export function commandFormat(command: Uint8Array): number {
-  const format = COMMANDS[command[0] as number]?.clusterFormat(flagsOf(command)) ?? FORMAT_FIRST
-  if (hasReadLimit(command)) return Math.max(format, FORMAT_READ_LIMIT)
-  if (hasTouchRevision(command)) return Math.max(format, FORMAT_TOUCH_REVISIONS)
-  if (hasExtendedFlag(command)) return Math.max(format, FORMAT_EXTENDED)
-  return format
-}
-
 /** Whether the leader must add cluster time to the command. */
 export function commandNeedsTime(command: Uint8Array): boolean {
   return COMMANDS[command[0] as number]?.needsTime(flagsOf(command)) ?? false
@@ -321,7 +282,7 @@ export function isRangeDelete(bytes: Uint8Array): boolean {
   return (bytes[0] === FORMAT_IDEMPOTENT ? innerFormat(bytes) : bytes[0]) === FORMAT_DELETE_RANGE
 }
 
-/** Enlarges a full slice of a range delete to the limit of cluster format 8. Other commands are returned unchanged. */
+/** Enlarges a full slice of a range delete to the extended limit. Other commands are returned unchanged. */
 export function withLargerSlice(bytes: Uint8Array): Uint8Array {
   const outer = decodeKvCommand(bytes)
   const inner = outer.kind === 'once' ? outer.command : outer

@@ -5,7 +5,7 @@
  *
  * - Revisions: each put and each deletion of an existing key takes the next revision. Failed conditions and no-ops take
  *   none. A split copies the counter and a merge takes the larger one, so a key never repeats a revision, even after
- *   deletion. From cluster format 9, the touches of a command together take one revision, which no record carries.
+ *   deletion. The touches of a flagged command together take one revision, which no record carries.
  * - Locks: a command that conflicts with a cross-shard transaction has no effect (`txn/participant.ts`).
  * - Idempotency: a write and its deduplication record are stored by the same entry (`idempotency/`).
  * - TTLs: a record stays visible until an `expire` command with its exact expiry time deletes it. A key that was
@@ -24,7 +24,6 @@ import {
 import type { SortedRun } from '../../storage/index.ts'
 import type { FoundKey, MachineData, Needs, StateMachine, TransactionStep } from '../machine.ts'
 import {
-  commandFormat,
   commandNeedsTime,
   commandPuts,
   commandReads,
@@ -125,10 +124,6 @@ export class KvMachine implements StateMachine<KvResult> {
 
   skipAhead(wallMs: number): void {
     this.#writer.revision = revisionFloor(this.#writer.revision, wallMs)
-  }
-
-  format(command: Uint8Array): number {
-    return commandFormat(command)
   }
 
   valueKeys(command: Uint8Array): readonly string[] {

@@ -1,6 +1,6 @@
 /**
  * Limits the stored bytes that one command reads and rewrites. The rejection changes a command's meaning, so it applies
- * only to commands that the leader has flagged, from cluster format 9. The constants are part of that format.
+ * only to commands that the leader has flagged. Logs hold unflagged ones too. The constants are part of the log's format.
  */
 import { isMetadataRow, LIMITS, NONE } from '../../base/index.ts'
 import { commandReads, decodeKvCommand, operationsOf } from './command.ts'
@@ -27,9 +27,9 @@ export function valueKeysOf(command: Uint8Array): readonly string[] {
   return keys
 }
 
-/** Returns a flagged copy of a command that could exceed the limit, or undefined for any other. */
-export function withReadLimit(command: Uint8Array, valueReads: number): Uint8Array | undefined {
-  if (valueReads <= SAFE_READS) return undefined
+/** Returns a flagged copy of a command that could exceed the limit, and any other unchanged. */
+export function withReadLimit(command: Uint8Array, valueReads = 0): Uint8Array {
+  if (valueReads <= SAFE_READS) return command
   const flagged = Buffer.from(command)
   flagged[1] = (command[1] as number) | FLAG_READ_LIMIT
   return flagged

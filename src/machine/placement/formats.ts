@@ -1,7 +1,4 @@
-/**
- * The cluster format version is stored as a cluster setting. Every release preserves and distributes unknown settings
- * and rejects changes to them, so the upgrade command is safe for replicas that predate format versions.
- */
+/** The cluster format version is stored as a cluster setting, which users cannot change. */
 import { FORMAT_FIRST, FORMATS_SETTING, isCount } from '../../base/index.ts'
 import type { ClusterConfig, PlacementCommand } from './types.ts'
 

@@ -9,7 +9,7 @@ export type PlacementCommand =
   | { readonly kind: 'change'; readonly change: MapChange }
   /** Allocates unused shard and replica ids. */
   | { readonly kind: 'allocate-ids'; readonly count: number }
-  /** Checkpoints cluster time. Requires cluster format 2; see `FormatsInUse`. */
+  /** Checkpoints cluster time. */
   | { readonly kind: 'note-time'; readonly ms: number }
   /** Atomically changes settings by dotted name; null removes one. `expectedVersion` makes it a compare-and-swap. */
   | {

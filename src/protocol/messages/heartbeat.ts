@@ -12,7 +12,7 @@
  *               [key, readsPerSecond, writesPerSecond, ...], [unresponsive store, silentMs, ...],
  *               [lagging store, ...], merge target or null, isTentative, isSequential, comparedMs if any]
  *   response   [resend, map or null, [shard id, leader, ...], config or null, snapshot bytes per second or null,
- *               [format to mark, blocking reason or null], cluster time or null]
+ *               [format to mark, blocking reason or null, isSupported if set], cluster time or null]
  *   config     [version, [[name, value], ...]]
  *
  * Older stores may send only the first nine fields of a heartbeat, six of a led shard, and three of a response.
@@ -104,13 +104,13 @@ export interface StoreTime {
   readonly bounds: { readonly low: number; readonly high: number } | undefined
 }
 
-/** A store's format versions; see `FormatsInUse`. */
+/** A store's format versions; see `placement/format-upgrade.ts`. */
 export interface StoreFormats {
   /** The newest format that its release supports. */
   readonly reads: number
   /** The format marked in its data directory. Releases without support for it reject the directory. */
   readonly marked: number
-  /** A format that a request needs and that is not enabled yet. */
+  /** The format that a driver of 0.7.0 is asked to adopt. Later drivers ignore it. */
   readonly wanted: number | undefined
 }
 
@@ -170,8 +170,10 @@ export interface StoreHeartbeatResponse {
 export interface FormatsResponse {
   /** The format with which the store must mark its directory before an upgrade or its registration can proceed. */
   readonly mark: number
-  /** A human-readable reason why the requested format is not enabled yet. */
+  /** A human-readable reason why the cluster has not adopted the store's newest format yet. */
   readonly blockedReason: string | undefined
+  /** Set while that format is pending, if the driver reads it and knows no store that does not. */
+  readonly isSupported?: boolean
 }
 
 function heartbeatToPlain(heartbeat: StoreHeartbeat): readonly unknown[] {
@@ -307,8 +309,7 @@ function optionalList<T>(fields: FieldReader, width: number, read: (fields: Fiel
 function heartbeatResponseToPlain(response: StoreHeartbeatResponse): readonly unknown[] {
   const map = response.map === undefined ? null : mapToPlain(response.map)
   const config = response.config === undefined ? null : configToPlain(response.config)
-  const formats =
-    response.formats === undefined ? null : [response.formats.mark, response.formats.blockedReason ?? null]
+  const formats = response.formats === undefined ? null : formatsResponseToPlain(response.formats)
   const { resend, snapshotBytesPerSecond = null, timeMs = null, repairBytesPerSecond } = response
   const plain = [resend, map, leadersToPlain(response.leaders), config, snapshotBytesPerSecond, formats, timeMs]
   return repairBytesPerSecond === undefined ? plain : [...plain, repairBytesPerSecond]
@@ -327,8 +328,16 @@ function readHeartbeatResponse(fields: FieldReader): StoreHeartbeatResponse {
   }
 }
 
+function formatsResponseToPlain({ mark, blockedReason, isSupported }: FormatsResponse): readonly unknown[] {
+  return [mark, blockedReason ?? null, ...(isSupported === undefined ? [] : [isSupported])]
+}
+
 function readFormatsResponse(fields: FieldReader): FormatsResponse {
-  return { mark: fields.count(), blockedReason: fields.optional(() => fields.text()) }
+  return {
+    mark: fields.count(),
+    blockedReason: fields.optional(() => fields.text()),
+    ...fields.optional(() => ({ isSupported: fields.flag() })),
+  }
 }
 
 function configToPlain({ version, settings }: ClusterConfig): readonly unknown[] {

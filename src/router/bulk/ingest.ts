@@ -1,7 +1,4 @@
-/**
- * Writes sorted puts, shard by shard, at the pace that each leader admits. They travel as ingest commands, which request
- * cluster format 10. Until it is adopted, they travel as ordinary batches, which every release accepts.
- */
+/** Writes sorted puts as ingest commands, shard by shard, at the pace that each leader admits. */
 import type { Key } from '../../../shard-map/index.ts'
 import { LIMITS, present, rangeContains } from '../../base/index.ts'
 import { blockOf, encodeKvCommand, type KvOperation } from '../../machine/index.ts'
@@ -10,82 +7,53 @@ import { send } from '../read-snapshots/leader-requests.ts'
 import { deadlineOf, until } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import { scatter } from '../scatter.ts'
-import type { CallOptions, Router } from '../types.ts'
+import type { CallOptions } from '../types.ts'
 import { resultsOf } from '../write-shapes.ts'
 
 type Put = KvOperation & { readonly kind: 'put' }
 
 const ADMISSION_MS = 2_000
 const RETRY_MS = 200
-/** A rejected block is sent twice, so none is tried for this long. A format upgrade takes about as long. */
-const FALLBACK_MS = 2_000
 
-export class Ingestion {
-  readonly #context: RoutingContext
-  readonly #router: Pick<Router, 'batch'>
-  #fallbackUntilMs = Number.NEGATIVE_INFINITY
-
-  constructor(context: RoutingContext, router: Pick<Router, 'batch'>) {
-    this.#context = context
-    this.#router = router
-  }
-
-  async write(puts: readonly Put[], options: CallOptions): Promise<void> {
-    const context = this.#context
-    const deadlineMs = deadlineOf(context, options)
-    await context.refresher.whenKnown(options.timeoutMs)
-    // Wait for all runs, so that none is still being sent when the caller retries.
-    const results = await Promise.allSettled(
-      runsOf(context, puts).map((run) => this.#writeRun(run, options, deadlineMs)),
-    )
-    const failed = results.find((result) => result.status === 'rejected')
-    if (failed === undefined) return
-    if (!(failed.reason instanceof FlotillaError)) throw failed.reason
-    const { code, message, retryable, outcome } = failed.reason
-    // Other puts may have been applied. Repeating them is harmless.
-    throw new FlotillaError({ code, message, outcome: 'unknown', retryable: retryable || outcome === 'unknown' })
-  }
-
-  async #writeRun(run: readonly Put[], options: CallOptions, deadlineMs: number): Promise<void> {
-    const context = this.#context
-    const bytes = run.reduce((sum, { key, value }) => sum + key.length + value.length, 0)
-    await admit(context, present(run[0], 'a put').key, bytes, deadlineMs)
-    const triesBlock = context.clock.nowMs() >= this.#fallbackUntilMs
-    const rest = triesBlock ? await this.#writeBlock(run, until(context, options, deadlineMs)) : run
-    for (const result of await this.#router.batch(rest, { ...until(context, options, deadlineMs), atomic: false }))
-      if (!result.ok) throw new FlotillaError(result.error)
-  }
-
-  /** Returns the puts that were rejected without effect because the cluster format is not in use. */
-  async #writeBlock(puts: readonly Put[], options: CallOptions): Promise<readonly Put[]> {
-    const errors = await scatter<Put, ErrorValue | undefined, 'write'>(this.#context, {
-      items: puts,
-      keyOf: ({ key }) => key,
-      isRead: false,
-      anyReplica: false,
-      hasFallback: true,
-      options,
-      request: ({ id, epoch: { range: rangeEpoch } }, part) => {
-        const command = encodeKvCommand({ kind: 'ingest', rangeEpoch, block: blockOf(part) })
-        return { kind: 'write', shard: id, rangeEpoch, command }
-      },
-      results: (reply, { positions }) => {
-        // This throws if the command was malformed. The reply has no result per record.
-        resultsOf(reply.result)
-        return positions.map(() => undefined)
-      },
-      failed: (error) => error,
-    })
-    const failure = errors.find((error) => error !== undefined && !lacksFormat(error))
-    if (failure !== undefined) throw new FlotillaError(failure)
-    const rejected = puts.filter((_, index) => errors[index] !== undefined)
-    if (rejected.length > 0) this.#fallbackUntilMs = this.#context.clock.nowMs() + FALLBACK_MS
-    return rejected
-  }
+export async function ingest(context: RoutingContext, puts: readonly Put[], options: CallOptions): Promise<void> {
+  const deadlineMs = deadlineOf(context, options)
+  await context.refresher.whenKnown(options.timeoutMs)
+  // Wait for all runs, so that none is still being sent when the caller retries.
+  const results = await Promise.allSettled(
+    runsOf(context, puts).map(async (run) => {
+      const bytes = run.reduce((sum, { key, value }) => sum + key.length + value.length, 0)
+      await admit(context, present(run[0], 'a put').key, bytes, deadlineMs)
+      await writeBlock(context, run, until(context, options, deadlineMs))
+    }),
+  )
+  const failed = results.find((result) => result.status === 'rejected')
+  if (failed === undefined) return
+  if (!(failed.reason instanceof FlotillaError)) throw failed.reason
+  const { code, message, retryable, outcome } = failed.reason
+  // Other puts may have been applied. Repeating them is harmless.
+  throw new FlotillaError({ code, message, outcome: 'unknown', retryable: retryable || outcome === 'unknown' })
 }
 
-function lacksFormat({ code, reason, outcome }: ErrorValue): boolean {
-  return code === 'NOT_READY' && outcome === 'none' && (reason === 'upgrade-required' || reason === 'format-pending')
+async function writeBlock(context: RoutingContext, puts: readonly Put[], options: CallOptions): Promise<void> {
+  const errors = await scatter<Put, ErrorValue | undefined, 'write'>(context, {
+    items: puts,
+    keyOf: ({ key }) => key,
+    isRead: false,
+    anyReplica: false,
+    options,
+    request: ({ id, epoch: { range: rangeEpoch } }, part) => {
+      const command = encodeKvCommand({ kind: 'ingest', rangeEpoch, block: blockOf(part) })
+      return { kind: 'write', shard: id, rangeEpoch, command }
+    },
+    results: (reply, { positions }) => {
+      // This throws if the command was malformed. The reply has no result per record.
+      resultsOf(reply.result)
+      return positions.map(() => undefined)
+    },
+    failed: (error) => error,
+  })
+  const failure = errors.find((error) => error !== undefined)
+  if (failure !== undefined) throw new FlotillaError(failure)
 }
 
 /** Divides each shard's puts evenly, because a store would take a short remainder for a foreground write. */
@@ -100,7 +68,7 @@ function runsOf({ cache }: RoutingContext, puts: readonly Put[]): (readonly Put[
   return runs
 }
 
-/** Admission is advisory: the write proceeds if the leader is unknown, unreachable or of an older release. */
+/** Admission is advisory: the write proceeds if the leader is unknown or unreachable. */
 async function admit(context: RoutingContext, key: Key, bytes: number, deadlineMs: number): Promise<void> {
   const { clock, cache } = context
   for (;;) {

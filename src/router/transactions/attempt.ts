@@ -46,6 +46,7 @@ import {
   ATTEMPT_ID_CHARS,
   COMMIT_RETENTION_MS,
   encodeKvCommand,
+  type InstanceReceipts,
   type KvAttempt,
   type KvCheck,
   type KvCommand,
@@ -60,14 +61,14 @@ import type { IdempotentRetry } from '../idempotent-retry.ts'
 import { unlessLate, until } from '../route.ts'
 import { type CallFailure, type CallTarget, RoutedCall } from '../routed-call.ts'
 import type { RoutingContext } from '../routing-context.ts'
-import type { CallOptions, Receipts } from '../types.ts'
+import type { CallOptions } from '../types.ts'
 import { keyReused } from '../write-shapes.ts'
 import { type Finished, resolveIntents } from './finish.ts'
 import { coversSpan, type Partition, repartition } from './partition.ts'
 
 export interface Shared {
   readonly transaction: KvTransaction
-  readonly receipts?: Receipts
+  readonly receipts?: InstanceReceipts
   readonly options: CallOptions
   /** On the router's monotonic clock. */
   readonly deadlineMs: number
@@ -138,7 +139,7 @@ export class Attempt {
   #prepared: Prepared[] = []
   readonly #defersFinish: boolean
   /** The receipts, if `prepare` carries them instead of `decide`. */
-  readonly #staged: Receipts | undefined
+  readonly #staged: InstanceReceipts | undefined
   #parts = 0
   #isOverdue = false
 
@@ -366,14 +367,14 @@ const UNKNOWN: KvOperationResult = { kind: 'put', revision: 0 }
 function receiptsToStage(
   { receipts, transaction: { operations } }: Shared,
   partitions: readonly Partition[],
-): Receipts | undefined {
+): InstanceReceipts | undefined {
   if (receipts === undefined) return undefined
   const [first] = operations
   if (first?.kind !== 'increment') return undefined
   const isTogether = partitions.some(
     ({ span }) => rangeContains(span, first.key) && rangeContains(span, receipts.instance),
   )
-  return !isTogether && receipts.canStage() ? receipts : undefined
+  return isTogether ? undefined : receipts
 }
 
 function decide(attempt: KvAttempt, commit: KvCommit | undefined): Step {

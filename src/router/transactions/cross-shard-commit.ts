@@ -1,11 +1,16 @@
 /** Commits a cross-shard transaction, retrying two-phase commit with backoff after lock conflicts. */
 import type { Shard } from '../../../shard-map/index.ts'
 import { exponentialBackoffMs, LIMITS, present } from '../../base/index.ts'
-import { type KvOperationResult, receiptConflictOf, transactionExcess } from '../../machine/index.ts'
+import {
+  type InstanceReceipts,
+  type KvOperationResult,
+  receiptConflictOf,
+  transactionExcess,
+} from '../../machine/index.ts'
 import { errorValue, FlotillaError } from '../../protocol/index.ts'
 import { deadlineOf, route, unlessLate, until } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
-import type { CommitRequest, Receipts, StoreRouter, WriteCallOptions } from '../types.ts'
+import type { CommitRequest, StoreRouter, WriteCallOptions } from '../types.ts'
 import { rejectionOf, transactionTooLarge } from '../write-shapes.ts'
 import { Attempt, type AttemptResult, type Shared } from './attempt.ts'
 import { HotKeyTicket } from './hot-key-ticket.ts'
@@ -200,7 +205,7 @@ function excessOf(partitions: readonly Partition[]): string | undefined {
 export async function commitReceipts(
   context: RoutingContext,
   transaction: CommitRequest,
-  receipts: Receipts,
+  receipts: InstanceReceipts,
   options: WriteCallOptions,
 ): ReturnType<StoreRouter['commitReceipts']> {
   const excess = transactionExcess(transaction)

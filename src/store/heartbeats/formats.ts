@@ -1,36 +1,35 @@
-import { isBootstrapped, type ShardMap, type StoreId } from '../../../shard-map/index.ts'
-import { FORMAT_FIRST, FORMAT_READ, type FormatsInUse } from '../../base/index.ts'
+/**
+ * The store's side of a cluster format upgrade. It reports the newest format that it reads, marks its data directory
+ * when the placement driver asks, and confirms that in its next heartbeat. The driver decides on the upgrade and
+ * publishes it through the cluster settings; see `placement/format-upgrade.ts`.
+ */
+import type { ShardId, StoreId } from '../../../shard-map/index.ts'
+import { FORMAT_BASELINE, FORMAT_FIRST, FORMAT_READ, type Logger } from '../../base/index.ts'
 import { formatInUse } from '../../machine/index.ts'
-import type { FormatsResponse, StoreFormats } from '../../protocol/index.ts'
-import type { StoreOptions } from '../store-context.ts'
+import type { ErrorValue, FormatsResponse, StoreFormats } from '../../protocol/index.ts'
+import type { FormatMark } from '../../storage/index.ts'
+import { notReady } from '../replica/errors.ts'
 import type { SettingsCache } from './settings-cache.ts'
 
-/**
- * The store's side of a cluster format upgrade. It reports that a request needs a newer format, marks its data
- * directory when the placement driver asks, and confirms that in its next heartbeat. The driver decides on the upgrade
- * and publishes it through the cluster settings.
- */
-
-/**
- * Demand for a format expires unless the client retries. Otherwise an abandoned request could trigger the format
- * upgrade when a rolling upgrade completes much later.
- */
-const WANTED_MS = 30_000
 const PREPARING = 'its stores are preparing for it'
 
 interface Host {
-  readonly options: Pick<StoreOptions, 'clock' | 'logger' | 'formatMark' | 'formatRead'>
-  readonly map: { readonly map: ShardMap }
+  readonly id: StoreId
+  readonly options: {
+    readonly logger: Logger
+    readonly formatMark: FormatMark
+    readonly formatRead?: number | undefined
+  }
   readonly settings: Pick<SettingsCache, 'follow'>
 }
 
-export class Formats implements FormatsInUse {
+export class Formats {
   readonly #host: Host
   readonly #expediteHeartbeat: () => void
-  /** Requested formats, and when each request expires. */
-  readonly #wanted = new Map<number, number>()
   #inUse = FORMAT_FIRST
-  #blockedReason: string | undefined
+  /** Why the cluster has not adopted this store's newest format. */
+  #obstacle = PREPARING
+  #needsUpgrade = false
   #isMarking = false
   #isTooOld = false
 
@@ -43,56 +42,55 @@ export class Formats implements FormatsInUse {
     })
   }
 
+  /** The format in the cluster's settings. */
   get inUse(): number {
     return this.#inUse
   }
 
-  unavailableReason(format: number): string | undefined {
-    if (format <= this.#inUse) return undefined
-    const nowMs = this.#host.options.clock.nowMs()
-    const isNewRequest = (this.#wanted.get(format) ?? Number.NEGATIVE_INFINITY) <= nowMs
-    this.#wanted.set(format, Math.max(nowMs + WANTED_MS, this.#wanted.get(format) ?? 0))
-    if (isNewRequest) {
-      this.#blockedReason = undefined
-      this.#expediteHeartbeat()
-    }
-    return `the cluster cannot do this yet: ${this.#blockedReason ?? PREPARING}`
+  /** The newest format that this store reads. */
+  get reads(): number {
+    return this.#host.options.formatRead ?? FORMAT_READ
   }
 
-  /** Requests the newest format for a new cluster, which has no earlier release to downgrade to. */
-  requestNewest(): void {
-    const { formatRead = FORMAT_READ } = this.#host.options
-    if (formatRead <= this.#inUse) return
-    this.#wanted.set(formatRead, Number.POSITIVE_INFINITY)
-    this.#expediteHeartbeat()
+  /**
+   * Returns the error for an operation that needs `format`, or undefined if it may proceed. Routers retry it here until
+   * their deadline, unless a store must be upgraded first.
+   */
+  rejection(format: number, shard: ShardId): ErrorValue | undefined {
+    if (format <= Math.max(this.#inUse, FORMAT_BASELINE)) return undefined
+    const error = notReady(shard, `the cluster cannot do this yet: ${this.#obstacle}`)
+    return { ...error, leader: this.#host.id, ...(this.#needsUpgrade && { reason: 'upgrade-required' }) }
+  }
+
+  /**
+   * Must complete before the store has a replica. Leaders use the baseline without asking. A founder holds replicas
+   * before it is registered, so its cluster may adopt the newest format without having heard from it.
+   */
+  async markDirectory(isFounder: boolean): Promise<void> {
+    const { formatMark } = this.#host.options
+    const format = isFounder ? this.reads : FORMAT_BASELINE
+    if (format > formatMark.format) await formatMark.raiseFormat(format)
   }
 
   /** The format status for the next heartbeat. */
   get report(): StoreFormats {
-    const { clock, formatMark, formatRead = FORMAT_READ } = this.#host.options
-    const nowMs = clock.nowMs()
-    // Request the lowest format first, since it may be possible when a newer one is not.
-    let wanted: number | undefined
-    for (const [format, untilMs] of this.#wanted) {
-      if (untilMs <= nowMs || format <= this.#inUse) this.#wanted.delete(format)
-      else wanted = Math.min(format, wanted ?? format)
-    }
-    // Before the bootstrap, a driver of release 0.3.0 or earlier would request marks without checking any store.
-    if (!isBootstrapped(this.#host.map.map)) wanted = undefined
-    return { reads: formatRead, marked: formatMark.format, wanted }
+    // A driver of 0.7.0 raises the setting only on request, and leaders of 0.7.0 obey the setting.
+    const wanted = this.#inUse < FORMAT_BASELINE ? FORMAT_BASELINE : undefined
+    return { reads: this.reads, marked: this.#host.options.formatMark.format, wanted }
   }
 
-  /** Handles the driver's response to the last report. `response` is undefined if the driver runs an older release. */
-  onResponse(response: FormatsResponse | undefined, driver: StoreId): void {
-    const isOld = `store ${driver}, which leads the placement driver, runs an older release; upgrade that store`
-    this.#blockedReason = response === undefined ? isOld : response.blockedReason
-    if (response !== undefined && response.mark > this.#host.options.formatMark.format) this.#mark(response.mark)
+  /** Handles the response of the driver on the store `driver` to the last report. */
+  onResponse({ mark, blockedReason, isSupported = false }: FormatsResponse, driver: StoreId): void {
+    this.#needsUpgrade = !isSupported
+    this.#obstacle =
+      blockedReason ?? (isSupported ? PREPARING : `store ${driver} does not support this format; upgrade that store`)
+    if (mark > this.#host.options.formatMark.format) this.#mark(mark)
   }
 
   #mark(format: number): void {
-    const { formatMark, formatRead = FORMAT_READ, logger } = this.#host.options
-    if (format > formatRead) {
-      const message = `this release reads formats up to ${formatRead} and the cluster uses ${format}: upgrade this store`
+    const { formatMark, logger } = this.#host.options
+    if (format > this.reads) {
+      const message = `this release reads formats up to ${this.reads} and the cluster uses ${format}: upgrade this store`
       if (!this.#isTooOld) logger.log('error', message)
       this.#isTooOld = true
       return

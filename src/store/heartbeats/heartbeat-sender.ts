@@ -153,13 +153,11 @@ export class HeartbeatSender implements StoreService {
         if (config !== undefined) this.#store.settings.learn(config)
         if (snapshotBytesPerSecond !== undefined)
           this.#store.budgets.limit(snapshotBytesPerSecond, repairBytesPerSecond)
-        this.#store.formats.onResponse(formats, target ?? this.#store.id)
+        if (formats !== undefined) this.#store.formats.onResponse(formats, target ?? this.#store.id)
         this.#store.time.observe(timeMs, requestedMs)
         if (map !== undefined) this.#store.learnMap(map, leaders)
         else this.#store.map.learnLeaders(leaders)
         this.#checkLabels()
-        // A store requests a format only once it has a map.
-        if (heartbeat.formats?.wanted === undefined && this.#store.formats.report.wanted !== undefined) this.expedite()
         this.#store.readiness.notify()
       } else {
         for (const group of sentChanges) this.#changed.add(group)

@@ -23,7 +23,7 @@
  */
 
 import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'
-import { FORMAT_TTL, LIMITS, ownerOfRow, partitionPoint, rangeContains, type Timer } from '../../base/index.ts'
+import { LIMITS, ownerOfRow, partitionPoint, rangeContains, type Timer } from '../../base/index.ts'
 import { encodeKvCommand, type KvExpiry } from '../../machine/index.ts'
 import { DataStoreError, expiryRowsFrom, readExpiryRowKey } from '../../storage/index.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -92,8 +92,8 @@ export class Expiry implements StoreService {
   }
 
   sweep(nowMs: number): void {
-    const { formats, time, options } = this.#store
-    if (formats.inUse < FORMAT_TTL || nowMs - this.#sweptMs < INTERVAL_MS) return
+    const { time, options } = this.#store
+    if (nowMs - this.#sweptMs < INTERVAL_MS) return
     if (this.#running !== undefined || this.#stopped) return
     this.#sweptMs = nowMs
     this.#lower(options.data.takeEarliestExpiry())

@@ -4,7 +4,7 @@
  * lock resolver, which contacts the other shards.
  */
 
-import { FORMAT_LOCKS, isMetadataRow, METADATA_TXN_RECORD, metadataKindOf } from '../../base/index.ts'
+import { isMetadataRow, METADATA_TXN_RECORD, metadataKindOf } from '../../base/index.ts'
 import { attemptOfRow, decodeTransactionRecord, type KvExpiry } from '../../machine/index.ts'
 import type { CommittedParticipant, LockResolver } from '../../protocol/index.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -39,8 +39,8 @@ export class OrphanSweeper implements StoreService {
 
   /** Called several times a second. */
   sweep(nowMs: number): void {
-    const { formats, loop, replicas } = this.#store
-    if (formats.inUse < FORMAT_LOCKS || nowMs - this.#sweptMs < INTERVAL_MS) return
+    const { loop, replicas } = this.#store
+    if (nowMs - this.#sweptMs < INTERVAL_MS) return
     this.#sweptMs = nowMs
     const since = new Map<string, number>()
     const candidates = isFullScanRound(this.#round++, replicas.size)

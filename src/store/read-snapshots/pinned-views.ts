@@ -86,7 +86,7 @@ interface View extends ViewUsage, ReturnType<typeof revisionsOf> {
 type DrainOwner = number | string | undefined
 
 interface ViewsOptions {
-  readonly store: Pick<StoreContext, 'id' | 'loop' | 'formats'>
+  readonly store: Pick<StoreContext, 'id' | 'loop'>
   readonly clock: Clock
   readonly time: ClusterTime
   readonly random: Random

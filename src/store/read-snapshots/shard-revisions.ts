@@ -1,13 +1,13 @@
 /** Reports the revisions of this store's leaders, which are its part of a position in the change stream. */
-import { type Clock, type ClusterTime, FORMAT_TOUCH_REVISIONS } from '../../base/index.ts'
+import type { Clock, ClusterTime } from '../../base/index.ts'
 import type { ErrorValue, KeySpan, PinnedReply, Reply, ViewRequest } from '../../protocol/index.ts'
 import type { DataKey } from '../../storage/index.ts'
 import { type Call, LocalCall, respondWithError } from '../replica/call.ts'
-import { formatNotInUse, notReady, timeUnknown } from '../replica/errors.ts'
+import { notReady, timeUnknown } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { StoreContext } from '../store-context.ts'
 
-type Store = Pick<StoreContext, 'id' | 'loop' | 'formats'>
+type Store = Pick<StoreContext, 'id' | 'loop'>
 
 /** Each replica must lead a serving shard. */
 export function serveRevisions(
@@ -42,9 +42,7 @@ export function serveRevisions(
 }
 
 /** Starts or renews retention. Returns an error until every later change is certain to be recorded. */
-function retainHistory({ id, loop, formats }: Store, replicas: readonly Replica[]): ErrorValue | undefined {
-  const reason = formats.unavailableReason(FORMAT_TOUCH_REVISIONS)
-  if (reason !== undefined) return formatNotInUse(replicas[0]?.group ?? 0, id, reason, FORMAT_TOUCH_REVISIONS)
+function retainHistory({ loop }: Store, replicas: readonly Replica[]): ErrorValue | undefined {
   let failure: ErrorValue | undefined
   for (const replica of replicas) {
     failure = loop.polls.ensureRetention(replica, false) ?? failure

@@ -1,5 +1,5 @@
 import type { Shard, StoreId } from '../../../shard-map/index.ts'
-import { FORMAT_EXTENDED, LIMITS } from '../../base/index.ts'
+import { LIMITS } from '../../base/index.ts'
 import type { LockConflict } from '../../machine/index.ts'
 import {
   type ErrorValue,
@@ -59,19 +59,6 @@ export function replicaReplaced(shard: number): ErrorValue {
 /** A temporary condition, described by `description`, prevents the request. */
 export function notReady(shard: number, description: string): ErrorValue {
   return errorValue('NOT_READY', description, { shard, hint: 'retry shortly' })
-}
-
-/** The command needs a cluster format upgrade. Naming `leader` keeps the router from trying other replicas. */
-export function formatNotInUse(shard: number, leader: StoreId, reason: string, format: number): ErrorValue {
-  const error = { ...notReady(shard, reason), leader }
-  // A reason makes routers stop waiting early. Requests for earlier formats keep waiting until their deadline.
-  if (format < FORMAT_EXTENDED) return error
-  return { ...error, reason: namesOlderStore(reason) ? 'upgrade-required' : 'format-pending' }
-}
-
-/** The placement driver may run an older release, which describes the obstacle to a format only in text. */
-export function namesOlderStore(reason: string): boolean {
-  return reason.endsWith('; upgrade that store')
 }
 
 /** The store cannot timestamp a TTL or a deduplication record. */

@@ -90,6 +90,7 @@ function describeStore(store: RequestContext): StoreDescription {
   const tokenPolicy = store.conditions.tokenPolicy?.()
   return {
     ...(tokenPolicy && { tokenPolicy }),
+    formats: { reads: store.formats.reads, inUse: store.formats.inUse },
     info: store.options.info,
     replicas: store.replicas.size,
     leaders,

@@ -4,7 +4,7 @@
  */
 
 import { PLACEMENT_SHARD, type Shard } from '../../../shard-map/index.ts'
-import { DEFAULTS, FORMAT_FIRST, present } from '../../base/index.ts'
+import { DEFAULTS, present } from '../../base/index.ts'
 import { isRangeDelete } from '../../machine/index.ts'
 import {
   ANY_STORE,
@@ -24,7 +24,6 @@ import { type Call, LocalCall, respondWithError } from '../replica/call.ts'
 import {
   deadlinePassed,
   draining,
-  formatNotInUse,
   frozenForMerge,
   notLeader,
   notReady,
@@ -305,14 +304,10 @@ export class RequestHandler implements StoreService {
     else if (replica !== undefined) call.respond({ kind: 'done' })
   }
 
-  /** Rejects a command that this store or an older one cannot apply. In the log, it would stop their replicas. */
+  /** Rejects a command that this store cannot apply. In the log, it would stop its replica. */
   #unreadable({ group, machine }: Replica, command: Uint8Array): ErrorValue | undefined {
     const unknown = machine.unknown?.(command)
-    if (unknown !== undefined) return unknownCommand(group, unknown)
-    const format = machine.format?.(command) ?? FORMAT_FIRST
-    if (format === FORMAT_FIRST) return undefined
-    const reason = this.#store.formats.unavailableReason(format)
-    return reason === undefined ? undefined : formatNotInUse(group, this.#store.id, reason, format)
+    return unknown === undefined ? undefined : unknownCommand(group, unknown)
   }
 
   #readShard(call: Call, shard: number): void {

@@ -8,7 +8,7 @@
  *
  * At the leader, each poll also starts or renews history retention on all replicas (see `ChangeRetention`).
  */
-import { type Clock, FORMAT_WATCH, type FormatsInUse, LIMITS } from '../../base/index.ts'
+import { type Clock, LIMITS } from '../../base/index.ts'
 import { encodeKvCommand } from '../../machine/index.ts'
 import { type ChangesRequest, type ErrorValue, errorValue, lowestWithin, type Reply } from '../../protocol/index.ts'
 import { type Call, LocalCall, respondWithError } from '../replica/call.ts'
@@ -27,7 +27,6 @@ const EXACT_SPANS_MAX = LIMITS.changesSpansMax / 2
 export interface ChangePollsOptions {
   readonly clock: Clock
   readonly retention: ChangeRetention
-  readonly formats: FormatsInUse
   /** Returns the read index under a valid lease, or undefined if a ReadIndex round is needed. */
   readonly leasedReadIndex: (replica: Replica) => number | undefined
   readonly submitRead: (replica: Replica, call: Call) => void
@@ -215,7 +214,7 @@ export class ChangePolls {
 
   /** Proposes a `watched` entry if retention must be started or renewed. Returns an error if that is impossible. */
   ensureRetention(replica: Replica, withPrevious: boolean): ErrorValue | undefined {
-    const { retention, formats, clock, submitWrite } = this.#options
+    const { retention, clock, submitWrite } = this.#options
     const { group, machine, shard } = replica
     if (machine.revision === undefined)
       return errorValue(
@@ -223,8 +222,6 @@ export class ChangePolls {
         `the state machine of shard ${group} has no revisions and cannot be watched`,
       )
     if (retention.sinceRenewalMs(replica, withPrevious) < RENEW_MS || this.#proposing.has(replica)) return undefined
-    const reason = formats.unavailableReason(FORMAT_WATCH)
-    if (reason !== undefined) return notReady(group, reason)
     this.#proposing.add(replica)
     const command = encodeKvCommand({ kind: 'watched', rangeEpoch: shard.epoch.range, withPrevious })
     const request = { kind: 'write', shard: group, rangeEpoch: shard.epoch.range, command } as const

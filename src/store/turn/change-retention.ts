@@ -2,7 +2,7 @@
  * Decides which replicas retain a change history for watches, and carries histories through splits and merges. History
  * is retained on demand, so that a write to an unwatched shard costs only one extra field check.
  *
- * 1. The first poll makes the leader propose `watched`, provided that the cluster format allows it. This command
+ * 1. The first poll makes the leader propose `watched`. This command
  *    changes no data, but makes every replica record the changes that it applies, so that a watch survives a failover.
  * 2. Polls renew it every five minutes. Each replica lets it lapse by its own clock, ten minutes after the last one.
  *    The state record carries the setting across restarts, Raft snapshots and splits.

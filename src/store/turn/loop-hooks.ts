@@ -3,7 +3,6 @@ import type {
   Clock,
   ClusterTime,
   EventSink,
-  FormatsInUse,
   Logger,
   MemoryBudget,
   Random,
@@ -68,7 +67,6 @@ export interface LoopDependencies {
 
 export interface LoopOptions extends LoopDependencies {
   readonly storeId: StoreId
-  readonly formats: FormatsInUse
   readonly hooks: LoopHooks
   readonly replicas: ReadonlyMap<number, Replica>
   readonly time: ClusterTime & SharedTime

@@ -74,7 +74,6 @@ import { Fetcher } from './fetcher.ts'
 import type { LoopHooks, LoopOptions } from './loop-hooks.ts'
 import { type LoopStats, newLoopStats } from './loop-stats.ts'
 import { Outgoing } from './outgoing.ts'
-import { ReadLimiter } from './read-limiter.ts'
 import { ReadScheduler } from './read-scheduler.ts'
 import { ReadServer } from './read-server.ts'
 import { RecentlyActive } from './recently-active.ts'
@@ -120,7 +119,6 @@ export class Loop {
   readonly admission: Admission
   readonly #fetcher: Fetcher
   readonly #applyReads: ApplyReads
-  readonly #readLimiter: ReadLimiter
   readonly #applier: Applier
   readonly #reader: ReadServer
   readonly #replicas: ReadonlyMap<number, Replica>
@@ -162,13 +160,11 @@ export class Loop {
     this.#fetcher = new Fetcher(options.data, rethrow)
     this.#applyReads = new ApplyReads(options.data, this.#fetcher, () => this.#schedule())
     this.admission = new Admission(options, this.#applyReads)
-    this.#readLimiter = new ReadLimiter(options.formats, options.clock)
     const suspendAwareClock = new SuspendAwareClock(options.clock)
     this.retention = new ChangeRetention(options.clock, options.watchHistoryBytes)
     this.polls = new ChangePolls({
       clock: options.clock,
       retention: this.retention,
-      formats: options.formats,
       leasedReadIndex: (replica) => this.liveness.leasedReadIndex(replica),
       submitRead: (replica, call) => this.submitRead(replica, call),
       submitWrite: (replica, call) => this.submitWrite(replica, call),
@@ -461,8 +457,6 @@ export class Loop {
         this.#options.time,
         this.#logWrite,
         this.contention,
-        this.#readLimiter,
-        this.#options.formats.inUse,
       )
     const readsWait = !beginReads(replica, this.liveness)
     if (replica.raft.hasReady()) this.#handleReady(replica, replica.raft.ready())

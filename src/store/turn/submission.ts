@@ -1,20 +1,11 @@
-import {
-  assert,
-  type ClusterTime,
-  FORMAT_EXTENDED,
-  FORMAT_FIRST,
-  FORMAT_TOUCH_REVISIONS,
-  LIMITS,
-  present,
-} from '../../base/index.ts'
-import { encodeKvCommand, withLargerSlice, withTouchRevision } from '../../machine/index.ts'
+import { assert, type ClusterTime, LIMITS, present } from '../../base/index.ts'
+import { encodeKvCommand, withLargerSlice, withReadLimit, withTouchRevision } from '../../machine/index.ts'
 import type { ContentionManager } from '../contention/contention-manager.ts'
 import { type Call, type LogWrite, respondWithError } from '../replica/call.ts'
-import { deferredForMemory, notLeader, overloaded, staleEpoch, timeUnknown } from '../replica/errors.ts'
+import { notLeader, overloaded, staleEpoch, timeUnknown } from '../replica/errors.ts'
 import { type Replica, unloggedWriteReply } from '../replica/replica.ts'
 import type { WriteBarrier } from '../replica/write-barrier.ts'
 import { inTurns } from './admission.ts'
-import type { ReadLimiter } from './read-limiter.ts'
 import type { TracedWrites } from './traced-writes.ts'
 
 /** `leasedReadIndex` returns the index that a read must wait for, or undefined if the replica holds no valid lease. */
@@ -34,13 +25,11 @@ export function proposeWrites(
   time: ClusterTime,
   logWrite: LogWrite,
   contention: ContentionManager,
-  limiter: Pick<ReadLimiter, 'limit'>,
-  formatInUse = FORMAT_FIRST,
 ): number {
   if (!replica.writes.hasQueued) return 0
   const calls: Call[] = []
   const commands: Uint8Array[] = []
-  const ordersTouches = formatInUse >= FORMAT_TOUCH_REVISIONS && replica.machine.valueKeys !== undefined
+  const ordersTouches = replica.machine.valueKeys !== undefined
   const queued = inTurns(replica.writes.takeQueued())
   for (const call of replica.barrier === undefined ? queued : passBarrier(replica, replica.barrier, queued)) {
     assert(call.request.kind === 'write', 'the write queue must contain only writes')
@@ -49,12 +38,7 @@ export function proposeWrites(
       continue
     }
     const { command: requested, withPlace } = call.request
-    const bounded =
-      withPlace === true ? sizedSlice(replica, requested, formatInUse) : limiter.limit(requested, call.valueReads)
-    if (bounded === undefined) {
-      respondWithError(call, deferredForMemory(0))
-      continue
-    }
+    const bounded = withPlace === true ? sizedSlice(replica, requested) : withReadLimit(requested, call.valueReads)
     const command = withTimestamp(replica, bounded, time)
     if (command === undefined) {
       respondWithError(call, timeUnknown(replica.group, replica.leaderStore))
@@ -94,12 +78,9 @@ export function pendingRaise({ revisionFloor: revision, machine, shard }: Replic
   return encodeKvCommand({ kind: 'raise-revision', rangeEpoch: shard.epoch.range, revision })
 }
 
-/**
- * The leader sizes the slices of a range delete, because routers do not know the cluster format and a delete must not
- * trigger an upgrade. Slices stay small if watches want previous values, whose size is limited per entry.
- */
-function sizedSlice({ changes }: Replica, command: Uint8Array, formatInUse: number): Uint8Array {
-  return formatInUse >= FORMAT_EXTENDED && changes?.keepsPrevious !== true ? withLargerSlice(command) : command
+/** The slices of a range delete stay small if watches want previous values, whose size is limited per entry. */
+function sizedSlice({ changes }: Replica, command: Uint8Array): Uint8Array {
+  return changes?.keepsPrevious === true ? command : withLargerSlice(command)
 }
 
 /** Makes the coordinator release its locks on other shards, which would block the snapshot, and retry. */

@@ -40,6 +40,8 @@ export interface StoreHooks {
   newProcess(name: string): SimulatedProcess
   onEvent(store: SimulatedStore, event: EventRecord): void
   onUp(store: SimulatedStore): void
+  /** The newest format that a process started now reads. Defaults to that of this release. */
+  formatRead?(): number
   /** Called once the process has claimed its id. */
   onIdClaimed?(): void
   /** Called if the process fails to start or exits by itself. */
@@ -135,6 +137,7 @@ export class SimulatedStore {
           ...(consistencyIntervalMs !== undefined && { consistencyIntervalMs }),
         },
         ...(process.number % 3 === 0 && { memoryBytes: SCARCE_MEMORY_BYTES }),
+        formatRead: this.#hooks.formatRead?.(),
         bootstrap,
         join: this.#settings.join,
         raft,

@@ -5,6 +5,7 @@ import {
   AssertionFailure,
   type EventRecord,
   errorMessage,
+  FORMAT_READ,
   isError,
   type KeyRange,
   SeededRandom,
@@ -35,6 +36,8 @@ import { Trace, type TraceLine } from './trace.ts'
 import type { WorldSettings } from './world-settings.ts'
 
 const RESTART_MS_MAX = 3_000
+/** The format of a simulated next release. It changes nothing but the number. */
+const FORMAT_NEXT = FORMAT_READ + 2
 
 export class World {
   readonly settings: WorldSettings
@@ -65,6 +68,7 @@ export class World {
   hasFaults = false
   readonly #duplicates = new Set<SimulatedStore>()
   #duplicatesStarted = 0
+  #isUpgrading = false
 
   constructor(settings: WorldSettings, plan: FaultPlan, live: ((line: TraceLine) => void) | undefined) {
     this.settings = settings
@@ -140,6 +144,7 @@ export class World {
       newProcess: (name) => this.#newProcess(name),
       onEvent: (from, event) => this.#onStoreEvent(from, event),
       onUp: (up) => this.log(up.id, 'is up'),
+      formatRead: () => this.#formatRead(),
       onExit: (ended, reason) => this.#onExit(ended, reason),
     })
     this.#stores.push(store)
@@ -159,6 +164,7 @@ export class World {
     if (copy !== undefined) disk.rollBackTo(copy)
     const duplicate = new SimulatedStore(id, disk, this.network, this.settings.cluster, {
       newProcess: () => this.#newProcess(`${id}-twin`),
+      formatRead: () => this.#formatRead(),
       onEvent: () => {},
       onUp: () => {
         this.counts.add('twin-up')
@@ -381,6 +387,12 @@ export class World {
     this.#onExit(store, error)
   }
 
+  /** Once faults have begun, each start installs the next release, so that restarts end in a format upgrade. */
+  #formatRead(): number {
+    this.#isUpgrading ||= this.hasFaults
+    return this.#isUpgrading ? FORMAT_NEXT : FORMAT_READ
+  }
+
   #onExit(store: SimulatedStore, reason: unknown): void {
     for (const [process, of] of this.#storeOf) if (of === store && !process.isAlive) this.#onProcessExit(process)
     this.log(store.id, `has ended: ${errorMessage(reason)}`)
@@ -492,9 +504,9 @@ export class World {
       this.fail(`the replicas of group ${group} have different hashes`, group)
   }
 
-  /** After a format upgrade, every directory must be marked, so that older releases cannot open it. */
+  /** After a format upgrade, every directory must be marked, so that releases without it cannot open it. */
   #checkMarks(driver: SimulatedStore, format: number): void {
-    this.counts.add('(formats raised)')
+    if (format === FORMAT_NEXT) this.counts.add('(formats raised)')
     for (const { id, incarnation, state } of driver.node?.store.map.map.stores ?? []) {
       const disk = this.#stores.find((store) => store.id === id && !store.isLost)?.disk
       const isMember = disk?.incarnation === incarnation && state !== 'gone' && !disk.isSetBack

@@ -1,6 +1,6 @@
 /** The last operations of the transaction and queue workloads, which run after the cluster has healed. */
 import type { Key } from '../../../shard-map/index.ts'
-import { bytesToLatin1, FORMAT_LOCKS } from '../../base/index.ts'
+import { bytesToLatin1 } from '../../base/index.ts'
 import { QueueLayout } from '../../protocol/coordination/index.ts'
 import type { Router } from '../../router/index.ts'
 import type { World } from '../sim/world.ts'
@@ -13,11 +13,6 @@ import { planAudit } from './transfers.ts'
 const TIMEOUT_MS = 3_000
 const CALL = { timeoutMs: TIMEOUT_MS }
 const LAYOUT = new QueueLayout(QUEUE)
-
-/** A store lost before the first transaction blocks the format upgrade that transactions need. */
-function canCommit({ stores }: World): boolean {
-  return stores.some(({ node }) => (node?.store.formats.inUse ?? 0) >= FORMAT_LOCKS)
-}
 
 /** Reports locks that are still held. */
 export function heldKeys({ stores }: World): string[] {
@@ -46,7 +41,6 @@ export async function lastTransactions(world: World): Promise<void> {
       const steps = [{ kind: 'read', key, elements } as const]
       recorder.transaction({ client, steps, calledMs, returnedMs: world.nowMs, outcome: 'committed' })
     }
-    if (!canCommit(world)) continue
     const audit = planAudit(client)
     const calledMs = world.nowMs
     const isDone = await retryUntilSuccess(world, gateway, 'commit an audit', async (router) => {
@@ -68,8 +62,6 @@ export async function checkLastJobs(world: World): Promise<void> {
   for (const grant of history.grants)
     grant.untilMs -= world.freezes.ttlShortfallMs(grant.receivedMs - world.settings.load.timeoutMsMax, grant.receivedMs)
   for (const violation of checkGrants(history, [...stored.values()])) world.fail(violation)
-  // A lost store can block the formats that a take needs.
-  if (world.stores.some(({ isLost }) => isLost)) return
   const waiting = new Set([...stored].flatMap(([key, job]) => (key.startsWith(LAYOUT.items) ? job : [])))
   for (let attempt = 0; attempt < 60 && waiting.size > 0; attempt++) {
     const take = { request: `last-worker-request-${attempt}`, ttl: 2, limit: 100 }

@@ -37,7 +37,7 @@ async function measureFake(changes: Partial<OrderStore>): Promise<Round> {
 }
 
 test('on Flotilla, the keys are exactly the rows of the orders', () =>
-  TestCluster.with({ stores: 1, startsWithNewestFormat: true }, async ({ client: db }) => {
+  TestCluster.with({ stores: 1 }, async ({ client: db }) => {
     const shop = new Shop(flotillaOrders(db), SIZE, new SeededRandom(1))
     await shop.load(8)
     await Promise.all(Array.from({ length: 100 }, () => shop.run(shop.draw())))
@@ -52,7 +52,7 @@ test('on Flotilla, the keys are exactly the rows of the orders', () =>
   }))
 
 test('on a collection, every order has its two entries', () =>
-  TestCluster.with({ stores: 1, startsWithNewestFormat: true }, async ({ client: db }) => {
+  TestCluster.with({ stores: 1 }, async ({ client: db }) => {
     const shop = new Shop(collectionOrders(db), SIZE, new SeededRandom(1))
     await shop.load(8)
     await Promise.all(Array.from({ length: 100 }, () => shop.run(shop.draw())))
@@ -68,7 +68,7 @@ test('both variants are split into shards with the same numbers of records and e
     [collectionOrders, COLLECTION_PREFIXES, 1],
   ] as const
   for (const [ordersOf, prefixes, definitions] of variants)
-    await TestCluster.with({ stores: 1, startsWithNewestFormat: true }, async ({ client: db }) => {
+    await TestCluster.with({ stores: 1 }, async ({ client: db }) => {
       await new Shop(ordersOf(db), { orders: 48, customers: 2 }, new SeededRandom(1)).load(8)
       const lengths = async (byCustomer: number, byStatus: number, records: number): Promise<number[]> => {
         const starts = ['order/', ...(await splitKeys(db, prefixes, { byCustomer, byStatus, records }))]

@@ -128,7 +128,6 @@ testCluster('a delete across stores is one event, dated before its first effect'
   )
   for (const share of shares) assert.deepEqual(Object.keys(share), ['kind', 'startedAt', 'atLeast', 'address'])
   assert.ok(new Set(Object.values(store.map.leaders)).size > 1)
-  assert.deepEqual(cluster.emittedData('formats_raised'), [])
   assert.equal(await cluster.db.count({}), 0)
 })
 

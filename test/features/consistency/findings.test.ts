@@ -162,24 +162,21 @@ test('a differing replica catches up from the log after an absence, although the
   }))
 
 test('a repair can keep a store that is being decommissioned, and rejects a draining one', () =>
-  TestCluster.with(
-    { stores: 4, startsWithNewestFormat: true, placement: { schedulers: ['drain'] } },
-    async (cluster) => {
-      const { admin } = cluster.router
-      await plant(cluster, 's3', 'key')
-      await compare(cluster)
-      await ask(cluster, { what: 'decommission', store: 's3', dryRun: false })
-      await admin.rebuild({ shard: SHARD, keep: 's3' })
-      await sleep(15_000)
-      const { epoch } = cluster.replica('s3', SHARD)?.shard ?? assert.fail()
-      await admin.rebuild({ shard: SHARD, keep: 's3', target: 's1', epoch })
-      await sleep(5_000)
-      assert.equal((await admin.rebuildProgress(SHARD, 's3'))?.state, 'finished')
-      await ask(cluster, { what: 'drain', store: 's2', dryRun: false })
-      await sleep(2_000)
-      await assert.rejects(admin.rebuild({ shard: SHARD, keep: 's2' }), { code: 'OPERATOR_CONFLICT', hint: /s2$/ })
-    },
-  ))
+  TestCluster.with({ stores: 4, placement: { schedulers: ['drain'] } }, async (cluster) => {
+    const { admin } = cluster.router
+    await plant(cluster, 's3', 'key')
+    await compare(cluster)
+    await ask(cluster, { what: 'decommission', store: 's3', dryRun: false })
+    await admin.rebuild({ shard: SHARD, keep: 's3' })
+    await sleep(15_000)
+    const { epoch } = cluster.replica('s3', SHARD)?.shard ?? assert.fail()
+    await admin.rebuild({ shard: SHARD, keep: 's3', target: 's1', epoch })
+    await sleep(5_000)
+    assert.equal((await admin.rebuildProgress(SHARD, 's3'))?.state, 'finished')
+    await ask(cluster, { what: 'drain', store: 's2', dryRun: false })
+    await sleep(2_000)
+    await assert.rejects(admin.rebuild({ shard: SHARD, keep: 's2' }), { code: 'OPERATOR_CONFLICT', hint: /s2$/ })
+  }))
 
 test('a differing replica catches up from a new leader whose log reached its size limit during a short absence', () =>
   TestCluster.with({}, async (cluster) => {

@@ -27,7 +27,7 @@ function advanceCounter(cluster: TestCluster, store: string, revision: number): 
 
 /** Only s3 is right. The leader, s1, and s2 have a stale value, a lost key and a deleted key that came back. */
 function withDivergence(body: (cluster: TestCluster) => Promise<void>): Promise<void> {
-  const options = { placement: { schedulers: [] }, startsWithNewestFormat: true, raft: { compactEntries: 8 } }
+  const options = { placement: { schedulers: [] }, raft: { compactEntries: 8 } }
   return TestCluster.with(options, async (cluster) => {
     await cluster.router.admin.transferLeader(SHARD, 's1')
     for (const key of ['stale', 'lost']) await cluster.client.put(key, 'right')

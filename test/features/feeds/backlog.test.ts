@@ -8,7 +8,7 @@ import { delay, poll } from '../../../tools/dev/cluster/poll.ts'
 import { TestCluster, WAIT_MS } from '../../support/cluster/test-cluster.ts'
 
 test('a feed of many shards publishes a backlog in full windows, and reports its lag', () =>
-  TestCluster.with({ stores: 1, startsWithNewestFormat: true, placement: { schedulers: [] } }, async (cluster) => {
+  TestCluster.with({ stores: 1, placement: { schedulers: [] } }, async (cluster) => {
     const { router, client } = cluster
     const { clock, logger } = cluster.store('s1').options
     const boundaries = [...'bcdefg'].map((letter) => `k${letter.repeat(300)}`)

@@ -60,8 +60,6 @@ test('a worker, a lock and a watch outlast a store that cannot confirm their tok
   const revoked = await create('revoked')
   await using early = await connect(`http://${address}`, { token: revoked })
   await early.put('other', 'v')
-  // A new cluster adopts its format only while all stores run, and locks and queues need it.
-  await poll('the format is adopted', WAIT_MS, () => early.increment('counter'))
   await stop('s3')
   assert.match((await cli('revoke', 'revoked')).stderr, /\bs3\b/)
   const token = await create('created')

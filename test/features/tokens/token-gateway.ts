@@ -20,7 +20,7 @@ export type TokenGateway = Awaited<ReturnType<typeof open>>
 
 export function withCluster(stores: number, use: (cluster: TestCluster) => Promise<void>, shards = 1): Promise<void> {
   const placement = { schedulers: [], acceptsSetting: () => true }
-  return TestCluster.with({ stores, shards, placement, startsWithNewestFormat: true }, async (cluster) => {
+  return TestCluster.with({ stores, shards, placement }, async (cluster) => {
     await cluster.client.put('k', 'v')
     await cluster.agree(2)
     await use(cluster)

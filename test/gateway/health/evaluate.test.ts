@@ -256,6 +256,25 @@ test('differing configurations are a finding that does not block a rolling resta
   )
 })
 
+test('a pending format names the stores that are down or do not read it, and does not block a rolling restart', () => {
+  const formatOf = (present: string, ...reports: StoreState['formats'][]) => {
+    const state = stateOf(['abc'], present, [])
+    const stores = state.stores.map((store, index) => ({ ...store, formats: reports[index] }))
+    const { ok, format, findings } = evaluateHealth({ ...state, stores })
+    return [ok, format, findings.find(({ code }) => code === 'format-pending')?.subject]
+  }
+  const [current, next, restarted] = [
+    { reads: 10, inUse: 10 },
+    { reads: 12, inUse: 10 },
+    { reads: 10, inUse: 1 },
+  ]
+  const pending = (...waitsFor: string[]) => ({ inUse: 10, pending: { format: 12, waitsFor } })
+  assert.deepEqual(formatOf('abc', current, restarted, undefined), [true, { inUse: 10 }, undefined])
+  assert.deepEqual(formatOf('abc', next, current, undefined), [true, pending('s-b', 's-c'), 's-b,s-c'])
+  assert.deepEqual(formatOf('ab', next, next), [false, pending('s-c'), 's-c'])
+  assert.deepEqual(formatOf('abc', next, next, next), [true, pending(), undefined])
+})
+
 test('a gateway without tokens is a finding only beside one that is known to require them', () => {
   const findingsOf = (policies: readonly StoreState['tokenPolicy'][], storeless?: StoreState['tokenPolicy']) => {
     const state = stateOf(['abc'], 'abc', [])

@@ -12,7 +12,6 @@ import { Site, stop, WAIT_MS } from './site.ts'
 const TTL = { ttl: 600 }
 
 function startSite(site: Site) {
-  site.options = { startsWithNewestFormat: true }
   return site.startAll(['s1'])
 }
 

@@ -1,7 +1,7 @@
 /** The commands of cluster format 8: increments, puts that keep a TTL, and large atomic batches. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FORMAT_EXTENDED, FORMAT_FIRST, LIMITS } from '../../../src/base/index.ts'
+import { LIMITS } from '../../../src/base/index.ts'
 import {
   ByteReader,
   ByteWriter,
@@ -13,6 +13,7 @@ import {
   type KvResult,
   type KvWrite,
 } from '../../../src/machine/index.ts'
+import { hasExtendedFlag } from '../../../src/machine/kv/extended-commands.ts'
 import { kvResultBytes, readKvResult, writeKvResult } from '../../../src/protocol/kv/kv-result-codec.ts'
 import { Host } from '../host.ts'
 
@@ -143,12 +144,12 @@ test('commands that older releases cannot decode need format 8, and are malforme
   )
   for (const command of [...commands, decide('a', WITH_REMOTE_SUM), prepare('a', many(40, 'k'.repeat(4_000)))]) {
     const bytes = encodeKvCommand(command)
-    assert.deepEqual([host.machine.format(bytes), host.machine.unknown(bytes)], [FORMAT_EXTENDED, undefined])
+    assert.deepEqual([hasExtendedFlag(bytes), host.machine.unknown(bytes)], [true, undefined])
     assert.equal(decodeKvCommand(bytes).kind, command.kind)
     for (let cut = 1; cut < 12; cut++) assert.equal(decodeKvCommand(bytes.subarray(0, -cut)).kind, 'malformed')
     assert.equal(decodeKvCommand(bytes.with(1, (bytes[1] as number) & 0x7f)).kind, 'malformed')
   }
-  assert.equal(host.machine.format(encodeKvCommand(host.operations(many(LIMITS.batchOpsMax), true))), FORMAT_FIRST)
+  assert.equal(hasExtendedFlag(encodeKvCommand(host.operations(many(LIMITS.batchOpsMax), true))), false)
 })
 
 test('large lock sets have their own bounded budget, also after a restart', () => {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { FORMAT_INGEST, LIMITS } from '../../../src/base/index.ts'
+import { LIMITS } from '../../../src/base/index.ts'
 import { blockOf, commandKeys, decodeKvCommand, encodeKvCommand, type KvCommand } from '../../../src/machine/index.ts'
 import { sortedPuts } from '../../support/builders/machine-arbitraries.ts'
 import { scaled } from '../../support/scale.ts'
@@ -69,10 +69,9 @@ test('a block with TTLs requires the time of its leader', () => {
   assert.equal(host.data.records.size, 0)
 })
 
-test('a store can tell the format, growth and keys of a block', () => {
+test('a store can tell the growth and keys of a block', () => {
   const { machine } = new Host()
   const bytes = encodeKvCommand(ingest([put('a', 5), put('b')]))
-  assert.equal(machine.format(bytes), FORMAT_INGEST)
   assert.equal(machine.grows(bytes), true)
   assert.deepEqual(commandKeys(bytes), ['a', 'b'])
 })

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { FORMAT_TTL, LIMITS } from '../../../src/base/index.ts'
+import { LIMITS } from '../../../src/base/index.ts'
 import {
   decodeRecord,
   encodeKvCommand,
@@ -191,13 +191,7 @@ test('the clock of a shard never goes back, and lives on in splits and merges', 
   assert.deepEqual([restored(other.machine).revision, restored(other.machine).clockMs], [40, 20_000])
 })
 
-test('TTLs require their cluster format, and the maximum TTL is encodable', () => {
-  const { machine } = new Host()
-  const limited = { kind: 'operations', rangeEpoch: 1, atomic: false, operations: [put('a', 1)] } as const
-  const format = (command: KvCommand): number => machine.format(encodeKvCommand(command))
-  assert.equal(format(limited), FORMAT_TTL)
-  assert.equal(format({ kind: 'expire', rangeEpoch: 1, clockMs: 1, rows: [] }), FORMAT_TTL)
-  assert.equal(format({ ...limited, operations: [put('a')] }), 1)
+test('the maximum TTL is encodable', () => {
   const host = new Host()
   host.at(2 ** 48 - 1, put('a', LIMITS.ttlSecondsMax))
   assert.equal(host.dueMs('a'), 2 ** 48 - 1)

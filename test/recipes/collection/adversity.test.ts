@@ -22,7 +22,7 @@ import {
 } from './fixture.ts'
 
 test('a record whose expiry an outage has delayed cannot be renewed once its unique value is taken', () =>
-  TestCluster.with({ stores: 5, startsWithNewestFormat: true, placement: { schedulers: [] } }, async (cluster) => {
+  TestCluster.with({ stores: 5, placement: { schedulers: [] } }, async (cluster) => {
     const shards = await cluster.split(await onlyShard(cluster), 'users/id/m')
     await cluster.settle(2)
     const right = shards.find(({ start }) => start === 'users/id/m')?.id ?? assert.fail()
@@ -56,7 +56,7 @@ collectionTest('a small page behind many expired entries reads few records beyon
 })
 
 test('a record that one writer keeps overwriting is checked, repaired, reported and cleared', () =>
-  TestCluster.with({ stores: 1, startsWithNewestFormat: true }, async (cluster) => {
+  TestCluster.with({ stores: 1 }, async (cluster) => {
     const db = cluster.client
     cluster.hub.faults = { delayMsMin: 14, delayMsMax: 16 }
     const users = new Collection(db, 'users', { indexes: EMAIL })
@@ -104,7 +104,7 @@ collectionTest('a build marks nothing ready after the client has moved to anothe
 })
 
 test('clear counts every record although replies are lost', () =>
-  TestCluster.with({ stores: 1, startsWithNewestFormat: true }, async (cluster) => {
+  TestCluster.with({ stores: 1 }, async (cluster) => {
     const users = usersOf(cluster.client)
     for (let round = 0; round < 40; round++) {
       cluster.hub.faults = {}
@@ -116,7 +116,7 @@ test('clear counts every record although replies are lost', () =>
   }))
 
 test('a check completes on a link that is too slow for many records at once', () =>
-  TestCluster.with({ stores: 1, startsWithNewestFormat: true }, async ({ client, router }) => {
+  TestCluster.with({ stores: 1 }, async ({ client, router }) => {
     const users = usersOf(client)
     for (const id of numbered(100)) await users.put(id, user(id))
     // Concurrent gets of records share the link, on which each takes 300 ms.

@@ -18,7 +18,7 @@ const OLD = { group: { fields: ['group'] } } as const
 const NEW = { ...OLD, serial: { fields: ['serial'], unique: true } } as const
 
 test('an index is added, built and dropped beside 200 cross-shard writers, none of which fails', () =>
-  TestCluster.with({ startsWithNewestFormat: true, placement: { schedulers: [] } }, async (cluster) => {
+  TestCluster.with({ placement: { schedulers: [] } }, async (cluster) => {
     const shards = await cluster.split(await onlyShard(cluster), 'items/_ix/e/serial', 'items/id/')
     await cluster.settle(shards.length)
     for (const [i, { id }] of shards.entries()) await cluster.router.admin.transferLeader(id, `s${i + 1}`)

@@ -111,7 +111,7 @@ async function split(cluster: TestCluster, key: string): Promise<void> {
 }
 
 test('values stay unique and lists exact beside splits, power failures, TTLs and builds', () =>
-  TestCluster.with({ startsWithNewestFormat: true }, async (cluster) => {
+  TestCluster.with({}, async (cluster) => {
     const random = new SeededRandom(TEST_SEED)
     const spawn = (): Process => new Process(cluster.addRouter(), random.bits())
     const workload = new Workload()

@@ -90,7 +90,7 @@ export interface Fixture {
 
 export function collectionTest(name: string, run: (fixture: Fixture) => Promise<void>): void {
   test(name, () =>
-    TestCluster.with({ stores: 1, startsWithNewestFormat: true }, async ({ client: db, router }) => {
+    TestCluster.with({ stores: 1 }, async ({ client: db, router }) => {
       let seed = TEST_SEED
       await run({ db, users: usersOf(db), spawn: () => new Process(router, ++seed) })
     }),

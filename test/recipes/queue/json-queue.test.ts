@@ -9,7 +9,7 @@ import { type JsonQueue, Queue } from '../../../src/recipes/index.ts'
 import { TestCluster } from '../../support/cluster/test-cluster.ts'
 import { countRequests, PROTOCOLS } from '../count-requests.ts'
 
-const CLUSTER = { stores: 1, startsWithNewestFormat: true }
+const CLUSTER = { stores: 1 }
 const EMPTY = { waiting: 0, active: 0, delayed: 0, dead: 0 }
 const LEASE = { ttl: 30 }
 const REFUSED = { code: 'INVALID_ARGUMENT' }

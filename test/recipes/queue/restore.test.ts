@@ -8,7 +8,7 @@ import { Queue } from '../../../src/recipes/index.ts'
 import { TestCluster } from '../../support/cluster/test-cluster.ts'
 import { countRequests, PROTOCOLS } from '../count-requests.ts'
 
-const CLUSTER = { stores: 1, startsWithNewestFormat: true }
+const CLUSTER = { stores: 1 }
 const TAKE = { ttl: 600 }
 const ALL = { prefix: 'q/' }
 

@@ -20,7 +20,7 @@ for (const protocol of PROTOCOLS) {
       const fetched = fetches.calls.map(({ arguments: [keys] }) => keys.length)
       return sum(fetched) + sum(pages.map((page) => page?.items.length ?? 0))
     }
-    await TestCluster.with({ stores: 1, startsWithNewestFormat: true }, async ({ client: db }) => {
+    await TestCluster.with({ stores: 1 }, async ({ client: db }) => {
       for (const page of range(100)) {
         const ids = range(1_000).map((i) => padded(page * 1_000 + i + 1))
         await db.batch(ids.map((id) => ({ op: 'put', key: `jobs/items/${id}`, value: id })))

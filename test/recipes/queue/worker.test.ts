@@ -11,7 +11,7 @@ import { startStore } from '../../support/cluster/running-store.ts'
 import { TestCluster } from '../../support/cluster/test-cluster.ts'
 import { countRequests, PROTOCOLS } from '../count-requests.ts'
 
-const CLUSTER = { stores: 1, startsWithNewestFormat: true }
+const CLUSTER = { stores: 1 }
 const ONCE = { maxAttempts: 1 }
 const EMPTY = { waiting: 0, active: 0, delayed: 0, dead: 0 }
 const failure = (code: 'OVERLOADED' | 'NOT_READY' | 'INVALID_ARGUMENT'): Promise<never> =>

@@ -279,7 +279,7 @@ async function step(
 test('a conflicting request resolves an orphaned transaction according to its record', async () => {
   await TestCluster.with(OPTIONS, async (cluster) => {
     const { router, client } = cluster
-    // Formats and time are known from here on.
+    // Cluster time is known from here on.
     await router.commit(writing(put('a', 'old'), put('x', 'old')), {})
     const clockMs = cluster.store('s1').time.high() ?? assert.fail('no time')
     for (const isDecided of [false, true]) {

@@ -10,7 +10,7 @@ import { TestCluster, WAIT_MS } from '../../support/cluster/test-cluster.ts'
 
 const SHARD = 2
 const HISTORY_BYTES = 256 * 1024
-const OPTIONS = { watchHistoryBytes: HISTORY_BYTES, startsWithNewestFormat: true, placement: { schedulers: [] } }
+const OPTIONS = { watchHistoryBytes: HISTORY_BYTES, placement: { schedulers: [] } }
 const CONFIG = { start: 'config', end: 'config\0', from: undefined, initial: false, previous: false }
 /** Long enough for a watch to be announced, and much shorter than a poll waits. */
 const SETTLE_MS = 600

@@ -1,4 +1,4 @@
-/** Watch safety on real stores: leaderless replicas, the cluster format and gaps after an initial scan. */
+/** Watch safety on real stores: leaderless replicas and gaps after an initial scan. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -45,30 +45,6 @@ test('a replica without a leader never says that nothing has changed', async () 
         (error: FlotillaError) => error,
       )
     assert.equal(refused.code, 'NO_LEADER', 'what a router could have cured is no answer')
-  })
-})
-
-test('a watch waits for the cluster format and names the blocking store', async () => {
-  await TestCluster.with({}, async (cluster) => {
-    const away = (await cluster.leaderStore(1)) === 's3' ? 's2' : 's3'
-    cluster.crash(away)
-    await cluster.leader(2)
-    const timeoutMs = 3_000
-    const early = cluster.router.watch(ALL, { timeoutMs })
-    const refused = await Promise.race([
-      delay(timeoutMs).then(() => assert.fail('its caller has stopped waiting, and never learns why')),
-      early.next().then(
-        () => assert.fail('it has begun'),
-        (error: FlotillaError) => error,
-      ),
-    ])
-    assert.deepEqual([refused.code, refused.outcome], ['NOT_READY', 'none'])
-    assert.match(refused.message, new RegExp(`store ${away}`))
-    for (const store of cluster.runningStores()) assert.equal(store.replicas.get(2)?.watched, undefined)
-    await cluster.start(away)
-    const watch = cluster.router.watch(ALL, { timeoutMs: WAIT_MS })
-    assert.equal((await watch.next())?.[0]?.type, 'progress')
-    watch.close()
   })
 })
 

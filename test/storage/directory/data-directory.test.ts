@@ -6,7 +6,7 @@ import os from 'node:os'
 import path from 'node:path'
 import type { Readable } from 'node:stream'
 import test from 'node:test'
-import { FORMAT_FIRST, FORMAT_READ, FORMAT_TTL } from '../../../src/base/index.ts'
+import { FORMAT_BASELINE, FORMAT_FIRST, FORMAT_READ } from '../../../src/base/index.ts'
 import { FORMAT_COMPRESSED_DIRECTORY } from '../../../src/storage/directory/data-directory.ts'
 import { describeThisProcess } from '../../../src/storage/directory/lock-holder.ts'
 import { acquireDataDirectory, LogStoreError, type LogStoreErrorCode } from '../../../src/storage/index.ts'
@@ -82,14 +82,14 @@ test('a directory is marked with the format that it may hold, once its cluster u
   const held = await acquireDataDirectory(directory, owner, () => 'x')
   assert.equal(held.format, FORMAT_FIRST)
   held.join()
-  await held.raiseFormat(FORMAT_TTL)
+  await held.raiseFormat(FORMAT_BASELINE)
   await held.raiseFormat(FORMAT_FIRST)
-  assert.equal(held.format, FORMAT_TTL)
+  assert.equal(held.format, FORMAT_BASELINE)
   await held.release()
   const identity = JSON.parse(fs.readFileSync(path.join(directory, 'flotilla.json'), 'utf8')) as unknown
-  assert.deepEqual(identity, { format: FORMAT_TTL, storeId: 's1', incarnation: 'x', cluster: 'one' })
+  assert.deepEqual(identity, { format: FORMAT_BASELINE, storeId: 's1', incarnation: 'x', cluster: 'one' })
   const again = await acquireDataDirectory(directory, owner, () => assert.fail('not new'))
-  assert.equal(again.format, FORMAT_TTL)
+  assert.equal(again.format, FORMAT_BASELINE)
   await again.release()
 })
 
@@ -310,12 +310,12 @@ test('the mark for compressed tables exceeds every cluster format, which it pres
   const stored = () => JSON.parse(fs.readFileSync(path.join(directory, 'flotilla.json'), 'utf8'))
   const acquire = () => acquireDataDirectory(directory, { storeId: 's1', clusterId: 'c' }, () => 'first')
   const first = await acquire()
-  await Promise.all([first.raiseFormat(FORMAT_TTL), first.markCompressed()])
-  assert.deepEqual(stored(), { format: 11, clusterFormat: FORMAT_TTL, storeId: 's1', incarnation: 'first' })
+  await Promise.all([first.raiseFormat(FORMAT_BASELINE), first.markCompressed()])
+  assert.deepEqual(stored(), { format: 11, clusterFormat: FORMAT_BASELINE, storeId: 's1', incarnation: 'first' })
   assert(stored().format > FORMAT_READ)
   await first.release()
   const second = await acquire()
-  assert.deepEqual([second.format, second.isCompressed], [FORMAT_TTL, true])
+  assert.deepEqual([second.format, second.isCompressed], [FORMAT_BASELINE, true])
   second.join()
   await second.raiseFormat(FORMAT_READ)
   await second.release()

@@ -22,7 +22,7 @@ const QUICK = { timeout: 2_000 }
 const putsOf = (keys: readonly string[]) => keys.map((key) => ({ op: 'put', key, value: '' }) as const)
 
 function withShards(splitKeys: readonly string[], body: (cluster: TestCluster) => Promise<void>): Promise<void> {
-  return TestCluster.with({ startsWithNewestFormat: true, placement: { schedulers: [] } }, async (cluster) => {
+  return TestCluster.with({ placement: { schedulers: [] } }, async (cluster) => {
     await cluster.settle((await cluster.split(await onlyShard(cluster), ...splitKeys)).length)
     await body(cluster)
   })

@@ -1,7 +1,6 @@
 /** Cluster time on real stores: leader changes and checkpoints. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FORMAT_TTL } from '../../../src/base/index.ts'
 import { PlacementMachine } from '../../../src/machine/index.ts'
 import { poll } from '../../../tools/dev/cluster/poll.ts'
 import { TestCluster } from '../../support/cluster/test-cluster.ts'
@@ -73,9 +72,6 @@ test('cluster time works with lease reads', async () => {
 
 test('time is checkpointed only while in use, so an idle group stays quiescent', async () => {
   await TestCluster.with({}, async (cluster) => {
-    await poll('lifetimes are in use', WAIT_MS, () => {
-      return cluster.store('s1').formats.unavailableReason(FORMAT_TTL) === undefined
-    })
     const commitIndex = async (): Promise<number> => (await cluster.leader(1)).raft.commitIndex
     await poll('nothing happens in group 1', WAIT_MS, async () => {
       const before = await commitIndex()

@@ -1,7 +1,7 @@
 /** TTL expiry over a real data store, with cluster time and proposals controlled by the test. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FORMAT_TTL, LIMITS, METADATA_DEDUP, metadataRowOf, silentLogger } from '../../../src/base/index.ts'
+import { LIMITS, METADATA_DEDUP, metadataRowOf, silentLogger } from '../../../src/base/index.ts'
 import {
   decodeKvCommand,
   encodeKvCommand,
@@ -33,7 +33,6 @@ function replicaOf(group: number, start: string, end: string | undefined, isLead
 class Fixture {
   readonly data: DataStore
   readonly time = { lowMs: 0 as number | undefined, highMs: 0 as number | undefined }
-  formatInUse = FORMAT_TTL
   readonly replicas = new Map<number, Replica>()
   /** The proposals made so far. */
   readonly proposed: (Expire & { readonly shard: number })[] = []
@@ -53,17 +52,11 @@ class Fixture {
       return scan(options)
     }
     const { time } = this
-    const fixture = this
     this.expiry = new Expiry({
       options: { clock: testClock, data, logger: silentLogger },
       replicas: this.replicas,
       unfinished: { deletable: async (rows: readonly KvExpiry[]) => rows },
       time: { low: () => time.lowMs, high: () => time.highMs },
-      formats: {
-        get inUse() {
-          return fixture.formatInUse
-        },
-      },
       request: (request: Request, _timeoutMs: number, done: (reply: Reply) => void) => {
         assert(request.kind === 'write')
         const command = decodeKvCommand(request.command)
@@ -153,10 +146,6 @@ test('keys are rescanned after gaining leadership and after a failed proposal', 
 
 test('the index is not scanned while no key can have expired', () =>
   withFixture(async (fixture) => {
-    fixture.formatInUse = 1
-    await fixture.sweepAt(1_000)
-    assert.equal(fixture.scans.length, 0, 'the cluster has never used TTLs')
-    fixture.formatInUse = FORMAT_TTL
     await fixture.sweepAt(1_000)
     assert.equal(fixture.scans.length, 1, 'one scan is needed after startup')
     for (let i = 0; i < 5; i++) await fixture.sweepAt(10_000 + i)
@@ -211,9 +200,7 @@ function stampedBy(time: { low: () => number | undefined; high: () => number | u
     resubmit: () => assert.fail(),
     proposeSoon: () => assert.fail(),
   })
-  proposeWrites(replica, {} as TracedWrites, time, { startedMs: undefined, durableMs: undefined }, contention, {
-    limit: (command) => command,
-  })
+  proposeWrites(replica, {} as TracedWrites, time, { startedMs: undefined, durableMs: undefined }, contention)
   return { commands: commands.map((each) => decodeKvCommand(each)), replies }
 }
 

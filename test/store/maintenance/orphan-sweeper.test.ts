@@ -1,7 +1,7 @@
 /** Resolution of orphaned locks and expiry of transaction records. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FORMAT_LOCKS, KeyMap } from '../../../src/base/index.ts'
+import { KeyMap } from '../../../src/base/index.ts'
 import { type LockConflict, transactionRecordRow } from '../../../src/machine/index.ts'
 import { newLockSet } from '../../../src/machine/kv/txn/lock-set.ts'
 import { LockTable } from '../../../src/machine/kv/txn/lock-table.ts'
@@ -36,7 +36,6 @@ class Fixture {
       },
     }
     this.unfinished = new OrphanSweeper({
-      formats: { inUse: FORMAT_LOCKS },
       replicas: new Map([[2, replica]]),
       loop: { recentlyActive: new RecentlyActive() },
       options: {

@@ -2,8 +2,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { FORMAT_TTL } from '../../../src/base/index.ts'
-import { FlotillaError } from '../../../src/protocol/index.ts'
 import { poll } from '../../../tools/dev/cluster/poll.ts'
 import { TestCluster, WAIT_MS } from '../../support/cluster/test-cluster.ts'
 
@@ -58,17 +56,5 @@ test('a key expires on every replica after its TTL and not before, despite a lea
       left.map((seconds) => seconds !== undefined),
       [false, true],
     )
-  })
-})
-
-test('writes with a TTL are rejected while a store cannot read their format', async () => {
-  const formatRead = (store: string): number => (store === 's3' ? 1 : FORMAT_TTL)
-  await TestCluster.with({ formatRead }, async ({ client }) => {
-    const refusal = await client.put('a', 'x', { ttl: 30, timeout: 1_500 }).catch((error: unknown) => error)
-    assert(refusal instanceof FlotillaError, String(refusal))
-    assert.deepEqual([refusal.code, refusal.outcome], ['NOT_READY', 'none'])
-    assert.match(refusal.message, /s3/)
-    await client.put('a', 'y')
-    assert.equal((await client.getEntry('a'))?.revision, 1)
   })
 })

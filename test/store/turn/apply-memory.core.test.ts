@@ -1,7 +1,7 @@
 /** Small commands that refer to large stored values are applied in bounded memory, with the right results. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FORMAT_EXTENDED } from '../../../src/base/index.ts'
+import { FLAG_READ_LIMIT } from '../../../src/machine/kv/extended-commands.ts'
 import { errorValue } from '../../../src/protocol/index.ts'
 import { TestCluster } from '../../support/cluster/test-cluster.ts'
 import { ATOMIC, countTouched, fill, KEYS, MiB, PATIENT, touches } from './apply-memory-fixture.ts'
@@ -24,9 +24,13 @@ test('repeated touches share one value, and an aborted touch does not modify it'
     assert(((await client.getEntry('b'))?.expiresIn ?? 0) > 4000)
   }))
 
-test('before format 9, a command of any size is applied', () =>
-  TestCluster.with({ stores: 1, formatRead: () => FORMAT_EXTENDED }, async (cluster) => {
+test('a logged command without the read limit is applied, whatever its size', (t) =>
+  TestCluster.with({ stores: 1 }, async (cluster) => {
     await fill(cluster)
+    const { raft } = await cluster.leader((await cluster.router.locate('k')).id)
+    const propose = raft.propose.bind(raft)
+    const unflagged = (command: Uint8Array) => Buffer.from(command.with(1, (command[1] as number) & ~FLAG_READ_LIMIT))
+    t.mock.method(raft, 'propose', (commands: readonly Uint8Array[]) => propose(commands.map(unflagged)))
     await cluster.client.batch(touches([...KEYS, ...KEYS.map((key) => `${key}/absent`)]), ATOMIC)
     assert.equal(await countTouched(cluster), KEYS.length)
   }))

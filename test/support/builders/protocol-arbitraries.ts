@@ -655,6 +655,7 @@ export const coldReply: fc.Arbitrary<Reply> = fc.oneof(
         disk,
         isSized: fc.boolean(),
         tokenPolicy: fc.constantFrom('required', 'waived', 'missing'),
+        formats: fc.record({ reads: fc.nat(), inUse: fc.nat() }),
       }),
       shards: fc
         .tuple(

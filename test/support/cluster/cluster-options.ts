@@ -28,10 +28,8 @@ export interface TestClusterOptions {
   readonly disk?: (store: string) => MemoryDiskOptions
   /** Reports disk usage, which is unknown by default. */
   readonly diskSpace?: (store: string) => DiskSpace | undefined
-  /** The newest format that each store can read, to simulate older releases. */
+  /** The newest format that each store can read, to simulate the next release. */
   readonly formatRead?: (store: string) => number
-  /** Founders request their newest format at bootstrap, as `flotilla start` does. */
-  readonly startsWithNewestFormat?: boolean
   /** Receives the events of all stores. */
   readonly events?: EventSink
   /** Most tests change shards themselves, so by default only leaders are balanced, and only in virtual time. */

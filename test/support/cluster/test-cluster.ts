@@ -287,13 +287,11 @@ export class TestCluster {
       logger: silentLogger,
       memoryBytes: store.options.memory.limitBytes,
       leads: ({ shard }) => store.replicas.get(shard)?.isLeader === true,
-      formats: store.formats,
       machines: toMachineTable(this.#options.machines?.(id)),
     })
     store.unfinished.lockResolver = this.router.locks
     const isFounding = isNew && this.#founders.includes(id)
     await store.start(placement, isFounding)
-    if (isFounding && this.#options.startsWithNewestFormat) store.formats.requestNewest()
     machine.running = {
       store,
       features,

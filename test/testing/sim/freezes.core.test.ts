@@ -159,7 +159,7 @@ for (const [name, seesLatest] of Object.entries(READS)) {
     const world = newWorld(1)
     await play(world, async () => {
       const [leader, follower] = rolesIn(world, SHARD)
-      // Enables the cluster formats, and lets the leader retain its history.
+      // Lets the leader retain its history.
       await through(leader, (router) => router.position(EVERYTHING, 'linearizable', PATIENT))
       const old = await put(leader, 'old')
       await world.sleep(1_000)

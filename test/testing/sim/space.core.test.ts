@@ -187,7 +187,7 @@ scenario(
   'with room, a store keeps the entries of an absent member and every TTL, and rewrites no live data',
   async (world) => {
     await putAll(world, KEYS, VALUE)
-    // The cluster adopts the format of TTLs while all stores are present.
+    // Cluster time is in use from here on.
     await putAll(world, ['first'], new Uint8Array(100), 3_600)
     // For a minute after a start, logs keep all entries, and these large ones would exceed their share.
     await world.sleep(75_000)

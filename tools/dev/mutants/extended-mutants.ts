@@ -1,15 +1,7 @@
-/** Mutants of the commands of cluster format 8. See `mutant.ts`. */
+/** Mutants of the extended commands. See `mutant.ts`. */
 import type { Mutant } from './mutant.ts'
 
 export const EXTENDED_MUTANTS: readonly Mutant[] = [
-  {
-    id: 'propose an extended command before format 8',
-    area: 'machine',
-    file: 'src/machine/kv/command.ts',
-    before: '  if (hasExtendedFlag(command)) return Math.max(format, FORMAT_EXTENDED)\n',
-    after: '',
-    breaks: 'no log contains a command that a store cannot apply',
-  },
   {
     id: 'apply an extended command without its flag',
     area: 'machine',
@@ -65,13 +57,5 @@ export const EXTENDED_MUTANTS: readonly Mutant[] = [
     before: ' - largeBytes + ',
     after: ' + ',
     breaks: 'a large batch does not block unrelated transactions',
-  },
-  {
-    id: 'propose an extended range delete before format 8',
-    area: 'store',
-    file: 'src/store/turn/submission.ts',
-    before: 'formatInUse >= FORMAT_EXTENDED &&',
-    after: 'formatInUse >= FORMAT_EXTENDED - 1 &&',
-    breaks: 'no log contains a command that a store cannot apply',
   },
 ]

@@ -2,6 +2,7 @@
 import type { Mutant } from './mutant.ts'
 
 const RAISE = 'src/placement/format-upgrade.ts'
+const STORE_FORMATS = 'src/store/heartbeats/formats.ts'
 const KEEPER = 'src/placement/time-keeper.ts'
 const STORE_CLOCK = 'src/store/heartbeats/cluster-clock.ts'
 
@@ -19,7 +20,7 @@ export const FORMAT_MUTANTS: readonly Mutant[] = [
     area: 'formats and time',
     file: RAISE,
     before: 'isCaughtUp && isBootstrapped(machine.map)',
-    after: 'isCaughtUp && (isBootstrapped(machine.map) || inUse > 0)',
+    after: 'isCaughtUp && (isBootstrapped(machine.map) || newest > 0)',
     breaks: 'a downgrade remains possible until every store supports the format',
   },
   {
@@ -42,17 +43,9 @@ export const FORMAT_MUTANTS: readonly Mutant[] = [
     id: 'raise the format while a registration is pending',
     area: 'formats and time',
     file: RAISE,
-    before: 'found === undefined && isSettled',
-    after: 'found === undefined',
+    before: 'blocker === undefined && isSettled',
+    after: 'blocker === undefined',
     breaks: 'nothing is stored that a registered store cannot read',
-  },
-  {
-    id: 'request a format before the bootstrap',
-    area: 'formats and time',
-    file: 'src/store/heartbeats/formats.ts',
-    before: 'if (!isBootstrapped(this.#host.map.map)) wanted',
-    after: 'if (!isBootstrapped(this.#host.map.map) && nowMs < 0) wanted',
-    breaks: 'a downgrade remains possible until every store supports the format',
   },
   {
     id: 'do not wait for a store that is away',
@@ -66,8 +59,8 @@ export const FORMAT_MUTANTS: readonly Mutant[] = [
     id: 'use a format before directories are marked',
     area: 'formats and time',
     file: RAISE,
-    before: 'if (report.formats.marked < format) unmarked ??=',
-    after: 'if (report.formats.marked < 0) unmarked ??=',
+    before: 'report.formats.marked < format',
+    after: 'report.formats.marked < 0',
     breaks: 'an older release refuses a directory that may hold what it does not know',
   },
   {
@@ -81,10 +74,42 @@ export const FORMAT_MUTANTS: readonly Mutant[] = [
   {
     id: 'let something be used before its format is',
     area: 'formats and time',
-    file: 'src/store/heartbeats/formats.ts',
-    before: '    if (format <= this.#inUse) return undefined\n',
-    after: '    if (format <= this.#host.options.formatMark.format) return undefined\n',
+    file: STORE_FORMATS,
+    before: 'format <= Math.max(this.#inUse, FORMAT_BASELINE)',
+    after: 'format <= this.#host.options.formatMark.format',
     breaks: 'nothing above the format in use is proposed',
+  },
+  {
+    id: 'start with an unmarked directory',
+    area: 'formats and time',
+    file: 'src/store/store.ts',
+    before: 'await this.formats.markDirectory(found)',
+    after: 'if (found) await this.formats.markDirectory(found)',
+    breaks: 'an older release refuses a directory that may hold what it does not know',
+  },
+  {
+    id: 'mark a founder with nothing newer',
+    area: 'formats and time',
+    file: STORE_FORMATS,
+    before: 'isFounder ? this.reads : FORMAT_BASELINE',
+    after: 'isFounder ? FORMAT_BASELINE : FORMAT_BASELINE',
+    breaks: 'an older release refuses a directory that may hold what it does not know',
+  },
+  {
+    id: 'give up on a registered store that is away',
+    area: 'formats and time',
+    file: RAISE,
+    before: 'if (isRegistered || isEarly)',
+    after: 'if (isEarly)',
+    breaks: 'nothing is stored that a registered store cannot read',
+  },
+  {
+    id: 'pass on the reason format-pending',
+    area: 'formats and time',
+    file: 'src/router/routed-call.ts',
+    before: "reason === 'format-pending' ? withoutReason : error",
+    after: 'reason === undefined ? withoutReason : error',
+    breaks: 'a client of 0.7.0 keeps its protocol for locks and queues',
   },
   {
     id: 'one estimate of the time for both bounds',

@@ -36,13 +36,6 @@ const ROWS: readonly Omit<Mutant, 'area'>[] = [
     breaks: 'the keys of a run ascend strictly',
   },
   {
-    id: 'propose a block before its format is adopted',
-    file: COMMAND,
-    before: 'clusterFormat: () => FORMAT_INGEST',
-    after: 'clusterFormat: () => FORMAT_FIRST',
-    breaks: 'an older store never receives a block',
-  },
-  {
     id: 'ingest a block on a full disk',
     file: COMMAND,
     before: " || decoded.kind === 'ingest'",
@@ -50,10 +43,10 @@ const ROWS: readonly Omit<Mutant, 'area'>[] = [
     breaks: 'a full disk accepts no new data',
   },
   {
-    id: 'acknowledge a block that an older store rejected',
+    id: 'acknowledge a block that a store rejected',
     file: 'src/router/bulk/ingest.ts',
-    before: '    return rejected\n',
-    after: '    return []\n',
+    before: '  if (failure !== undefined) throw new FlotillaError(failure)\n',
+    after: '  void failure\n',
     breaks: 'every record of an acknowledged ingest is durable',
   },
   {

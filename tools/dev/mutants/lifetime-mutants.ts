@@ -43,14 +43,6 @@ export const LIFETIME_MUTANTS: readonly Mutant[] = [
     breaks: 'a key is there at least as long as it was promised',
   },
   {
-    id: 'take lifetimes while a store does not know them',
-    area: 'store',
-    file: 'src/store/requests/request-handler.ts',
-    before: 'return reason === undefined ? undefined : formatNotInUse(group, this.#store.id, reason, format)',
-    after: 'return undefined',
-    breaks: 'nothing is in a log that a store of the cluster cannot read',
-  },
-  {
     id: 'forget what was passed over when a shard is led anew',
     area: 'store',
     file: 'src/store/maintenance/expiry.ts',

@@ -56,7 +56,7 @@ async function queryStore(
   exchange: Inquiry,
   { map, placement }: ClusterSurvey,
   info: StoreInfo,
-): Promise<{ readonly document: StoreDocument } & Pick<StoreState, 'conditions' | 'tokenPolicy'>> {
+): Promise<{ readonly document: StoreDocument } & Pick<StoreState, 'conditions' | 'tokenPolicy' | 'formats'>> {
   const reported = placement?.stores.find((store) => store.id === info.id)
   // Querying these stores would only wait for the timeout.
   const isSilent = info.state === 'gone' || info.state === 'registered' || reported?.liveness === 'down'
@@ -64,8 +64,8 @@ async function queryStore(
   const description = isSilent
     ? undefined
     : await unlessUnreachable(exchange.services.router.admin.describeStore(info.id, partOptions(exchange, timeoutMs)))
-  const { conditions = [], tokenPolicy } = description ?? {}
-  return { document: storeShape(info, map, reported, description), conditions, tokenPolicy }
+  const { conditions = [], tokenPolicy, formats } = description ?? {}
+  return { document: storeShape(info, map, reported, description), conditions, tokenPolicy, formats }
 }
 
 export function surveyStores(exchange: Inquiry, survey: ClusterSurvey): Promise<StoreDocument[]> {

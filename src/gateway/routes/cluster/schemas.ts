@@ -395,6 +395,19 @@ export const status = z
       .optional()
       .describe('Absent unless the placement driver responds and runs 0.6.0 or later.'),
     findings: z.array(finding).optional().describe('Absent before release 0.4.0.'),
+    format: z
+      .object({
+        inUse: z.int(),
+        pending: z
+          .object({
+            format: z.int(),
+            waitsFor: z.array(z.string()).describe('The stores that are unreachable or do not read it.'),
+          })
+          .optional()
+          .describe('Present while a store reads a newer format than the cluster uses.'),
+      })
+      .optional()
+      .describe('The cluster format. Absent unless the placement driver responds.'),
     tolerance: z
       .object({ stores: z.int(), zone: z.boolean(), summary: z.string() })
       .optional()

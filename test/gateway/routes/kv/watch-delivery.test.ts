@@ -11,7 +11,7 @@ import { systemClock } from '../../../../src/system/adapters.ts'
 import { TestCluster } from '../../../support/cluster/test-cluster.ts'
 
 const POOL_BYTES = 8 * 1024 * 1024
-const OPTIONS = { stores: 1, startsWithNewestFormat: true, placement: { schedulers: [] } }
+const OPTIONS = { stores: 1, placement: { schedulers: [] } }
 
 /** Runs `use` with a client of a gateway that is mounted on the cluster's router. */
 async function withClient(

@@ -20,7 +20,7 @@ async function flushOtherKey(cluster: TestCluster): Promise<void> {
 }
 
 test('an HTTP watch resumes from its last event, and receives the writes during the shutdown', () =>
-  TestCluster.with({ stores: 1, startsWithNewestFormat: true }, async (cluster) => {
+  TestCluster.with({ stores: 1 }, async (cluster) => {
     const { router, client } = cluster
     const { clock, random, logger } = cluster.store('s1').options
     const readiness = () => ({ ready: true, reasons: [] })
@@ -39,7 +39,7 @@ test('an HTTP watch resumes from its last event, and receives the writes during 
   }))
 
 test('a watch of another process continues', () =>
-  TestCluster.with({ stores: 1, startsWithNewestFormat: true }, async (cluster) => {
+  TestCluster.with({ stores: 1 }, async (cluster) => {
     const watch = cluster.router.watch(QUIET)
     await watch.next()
     await flushOtherKey(cluster)
@@ -50,7 +50,7 @@ test('a watch of another process continues', () =>
   }))
 
 test('a watch of an unreachable shard finishes at its last position', () =>
-  TestCluster.with({ stores: 1, startsWithNewestFormat: true }, async (cluster) => {
+  TestCluster.with({ stores: 1 }, async (cluster) => {
     const watch = cluster.router.watch(QUIET)
     const progress = await watch.next()
     cluster.crash('s1')

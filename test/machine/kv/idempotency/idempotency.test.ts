@@ -4,10 +4,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { FORMAT_DEDUP, FORMAT_TTL, isMetadataRow } from '../../../../src/base/index.ts'
+import { isMetadataRow } from '../../../../src/base/index.ts'
 import {
   encodeKvCommand,
-  type KvCommand,
   type KvIdempotentWrite,
   type KvOperation,
   type KvResult,
@@ -208,15 +207,10 @@ test('a command with a stale epoch changes nothing, including the clock', () => 
   assert.deepEqual([host.machine.save(), host.data.outcomes], [before, 1])
 })
 
-test('idempotent commands require their cluster format', () => {
+test('an idempotent command grows the data only if the wrapped one does', () => {
   const { machine } = new Host()
   const write = { kind: 'operations', rangeEpoch: 1, atomic: false, operations: [put('a')] } as const
   const once = { key: 'k', fingerprint: 1, askedMs: 1, positions: [0] }
-  const format = (command: KvCommand): number => machine.format(encodeKvCommand(command))
-  assert.equal(format({ kind: 'once', rangeEpoch: 1, once, proposedMs: 0, command: write }), FORMAT_DEDUP)
-  const expire = (key: string): KvCommand => ({ kind: 'expire', rangeEpoch: 1, clockMs: 5, rows: [{ key, dueMs: 5 }] })
-  assert.equal(format(expire('\u0100a\0\u0002id')), FORMAT_DEDUP)
-  assert.equal(format(expire('a')), FORMAT_TTL)
   // A nearly full disk still accepts commands that free space.
   const grows = (command: KvIdempotentWrite): boolean =>
     machine.grows(encodeKvCommand({ kind: 'once', rangeEpoch: 1, once, proposedMs: 0, command }))

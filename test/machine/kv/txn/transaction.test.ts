@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { FORMAT_DEDUP, FORMAT_TRANSACTIONS, LIMITS } from '../../../../src/base/index.ts'
+import { LIMITS } from '../../../../src/base/index.ts'
 import {
   decodeKvCommand,
   encodeKvCommand,
@@ -206,17 +206,12 @@ test('a transaction with a stale epoch or a key outside the shard has no effect'
   assert.equal(host.machine.revision, 0)
 })
 
-test('transactions require their cluster format, also inside an idempotent command', () => {
+test('an idempotent command flags the transaction that it wraps', () => {
   const host = new Host()
   const { machine } = host
   const add = new Reader(host).command(put('a'))
   const once = { key: 'k', fingerprint: 1, askedMs: 1, positions: [] }
   const repeated = encodeKvCommand({ kind: 'once', rangeEpoch: 1, once, proposedMs: 0, command: add })
-  assert.deepEqual(
-    [encodeKvCommand(add), repeated].map((bytes) => machine.format(bytes)),
-    [5, 5],
-  )
-  assert.equal(FORMAT_TRANSACTIONS, 5)
   const batch = encodeKvCommand({
     kind: 'once',
     rangeEpoch: 1,
@@ -224,9 +219,6 @@ test('transactions require their cluster format, also inside an idempotent comma
     proposedMs: 0,
     command: host.operations([], true),
   })
-  assert.equal(machine.format(batch), FORMAT_DEDUP)
-  // A release without transactions rejects this flag. Without it, that release would skip the command as malformed and
-  // diverge.
   assert.deepEqual([batch[1], repeated[1]], [0, 1])
   const unflagged = Buffer.from(repeated)
   unflagged[1] = 0

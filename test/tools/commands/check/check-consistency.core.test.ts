@@ -27,7 +27,7 @@ interface Scenario {
 /** The keys `a` and `z` have the value `bcd` on s3, and `abc` on the other stores. */
 function withDifferences(t: TestContext, body: (scenario: Scenario) => Promise<void>): Promise<void> {
   const directory = temporaryDirectory(t)
-  return TestCluster.with({ realTime: true, startsWithNewestFormat: true }, async (cluster) => {
+  return TestCluster.with({ realTime: true }, async (cluster) => {
     const { gateway } = await startHarness(t, { router: cluster.router })
     await Promise.all(['a', 'z'].map((key) => cluster.client.put(key, 'abc')))
     await cluster.agree(SHARD)

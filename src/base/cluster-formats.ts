@@ -1,0 +1,14 @@
+/**
+ * The cluster format versions. A format covers the commands, records and behaviour on which all stores must agree.
+ * `placement/format-upgrade.ts` describes how a cluster adopts one.
+ *
+ * To add a format, declare it here, raise `FORMAT_READ` to it, and let the leader of each operation that needs it call
+ * `Formats.rejection`. The next number is 12, because 11 marks a data directory with compressed tables.
+ */
+
+/** The format of a directory without a mark, and of a cluster without the setting. */
+export const FORMAT_FIRST = 1
+/** Every supported peer reads this format, so a store uses it whatever the cluster's setting says. */
+export const FORMAT_BASELINE = 10
+/** The newest format that this release reads. State machines and storage must support every format up to it. */
+export const FORMAT_READ: number = 10
