@@ -94,7 +94,7 @@ function evacuation({ index, settings, round }: Planning, stores: readonly Index
   return { replicas, bytes, obstacle: quorumObstacle(waiting) ?? held ?? copyObstacle(index, copied, diskBytes) }
 }
 
-/** Older releases report only the usage of their disk, which includes other files. */
+/** Until a store knows the size of its replicas, this is the usage of its disk, which includes other files. */
 function storedBytesOf({ statistics }: IndexedStore): number {
   const { storedBytes, capacityBytes, availableBytes, isLogDisk } = statistics
   return (

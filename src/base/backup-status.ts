@@ -10,7 +10,7 @@ export interface BackupStatus {
   readonly intervalSeconds: number
   /** The age of the newest restore point when the report was sent, or the key's TTL if there is none. */
   readonly lagSeconds: number
-  /** The age above which a scheduled backup is overdue. Releases up to 0.6.0 ignore it, and allow three intervals. */
+  /** The age above which a scheduled backup is overdue. Defaults to three intervals. */
   readonly staleAfterSeconds?: number | undefined
   /** The cluster's ids, because a restore can copy the key to another cluster. */
   readonly cluster: readonly string[]

@@ -1,7 +1,7 @@
 /**
- * The records that the cluster keeps among its dynamic settings, although they are not configuration. Every release
- * stores and distributes unknown settings unchanged, and hides their values. A new kind of record therefore needs no
- * new command, and older replicas of group 1 hold the same state.
+ * The records that the cluster keeps among its dynamic settings, although they are not configuration. A store
+ * keeps and distributes unknown settings unchanged, and hides their values. A new kind of record therefore needs no
+ * new command or cluster format.
  */
 
 /** The cluster identity, a string. See `machine/placement/identity.ts`. */
@@ -19,7 +19,7 @@ export const POLICY_SETTING = 'cluster.policy'
 export const TOKEN_SETTING_PREFIX = 'tokens.'
 /**
  * The number of the latest revocation of a token. See `store/heartbeats/revocations.ts`. The name of a token has no dot,
- * and every release that stores tokens accepts and hides it.
+ * and every store accepts and hides it.
  */
 export const REVOCATION_SETTING = `${TOKEN_SETTING_PREFIX}revocation.latest`
 /** A range whose shard boundaries are kept, followed by an id. See `keptRangesIn`. */

@@ -31,7 +31,7 @@ export const LIMITS = {
   answerValuesBytesMax: 8 * MiB,
   /** Total values returned by one batch. Bounds the memory of the router that assembles the response. */
   batchAnswerBytesMax: 64 * MiB,
-  /** The stored values that the gets, touches and increments of one log entry may read. Part of cluster format 9. */
+  /** The stored values that the gets, touches and increments of one log entry may read. Part of the log's format. */
   commandReadBytesMax: 64 * MiB,
   /** Bounds the memory of a scan page, together with `scanPageBytesMax`. */
   scanPageItemsMax: 1000,
@@ -41,7 +41,7 @@ export const LIMITS = {
   raisedRevisionMax: 2 ** 52,
   /** Keys removed by one range-delete entry. Keeps applying short and deterministic. */
   rangeDeleteKeysMax: 512,
-  /** The same from cluster format 8. Fewer entries save round trips, and each still applies in milliseconds. */
+  /** The same in an extended command. Fewer entries save round trips, and each still applies in milliseconds. */
   extendedRangeDeleteKeysMax: 4096,
   /** Keys removed by one expiry entry. Rechecking each during apply takes about 10 us. */
   expireKeysMax: 512,

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type EventSink, FORMAT_BASELINE, FORMAT_FIRST, silentLogger } from '../../src/base/index.ts'
 import { FormatUpgrade } from '../../src/placement/format-upgrade.ts'
+import { PLACEMENT_DEFAULTS } from '../../src/placement/index.ts'
 import { errorValue } from '../../src/protocol/index.ts'
 import { Collection, Queue } from '../../src/recipes/index.ts'
 import { MemoryFormatMark } from '../../src/storage/index.ts'
@@ -78,7 +79,7 @@ async function useEveryFeature(cluster: TestCluster): Promise<void> {
 
 test('a lone store grows to three, and then serves every feature without its founder', async () => {
   const placement = { schedulers: ['repair'] } as const
-  const options = { founders: 1, late: ['s2', 's3'], placement, placementOf: () => ({ replicas: 3 }) }
+  const options = { founders: 1, late: ['s2', 's3'], placement, placementOf: () => ({ ...PLACEMENT_DEFAULTS, replicas: 3 }) }
   await TestCluster.with(options, async (cluster) => {
     await usersOf(cluster).create('ann', { email: 'ann@example.com' })
     for (const id of ['s2', 's3']) await cluster.start(id)

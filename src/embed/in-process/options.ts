@@ -21,7 +21,7 @@ export interface InProcessOptions {
   readonly engine?: 'classic-level' | 'rocksdb' | 'memory'
   /**
    * The compression of new tables on `classic-level`. A new directory defaults to `snappy`, and an existing one does if it
-   * has been compressed before. Releases up to 0.5.0 refuse such a directory. `rocksdb` rejects `snappy`.
+   * has been compressed before. `rocksdb` rejects `snappy`.
    */
   readonly compression?: 'snappy' | 'none'
   /**

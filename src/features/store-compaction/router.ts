@@ -4,7 +4,7 @@ import type { CompactStoreReply } from '../../protocol/index.ts'
 import { type AdminHooks, authorized, type CallOptions } from '../../router/index.ts'
 
 export interface StoreCompactionAdmin {
-  /** See `COMPACT_STORE`. Rejects with NOT_READY if the store runs an older release. */
+  /** See `COMPACT_STORE`. */
   compactStore(store: StoreId, starts: boolean, options?: CallOptions): Promise<CompactStoreReply>
 }
 

@@ -16,7 +16,6 @@
  * - After a conflict or a lost reply, the route reads the settings again and repeats the change.
  * - A store that has not confirmed a change is listed as `unreached`. It accepts a revoked token only until it
  *   receives anything from a store that knows of the revocation.
- * - A placement driver of an older release rejects the setting, which is reported as NOT_READY.
  *
  * Tokens have no table of their own in group 1, which would need a new cluster format and a second way to reach
  * gateways.

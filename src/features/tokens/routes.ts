@@ -202,11 +202,6 @@ async function change(
       return { ...document, unreached: after.unreached }
     } catch (error) {
       const code = error instanceof FlotillaError ? error.code : undefined
-      if (code === 'INVALID_ARGUMENT')
-        throw rejection(
-          'NOT_READY',
-          'the placement driver runs an older release, which cannot store tokens; upgrade all stores',
-        )
       if (code !== 'OPERATOR_CONFLICT' || exchange.remainingMs < 2 * RETRY_MS_MAX) throw error
       await sleep(clock, random.below(RETRY_MS_MAX))
     }

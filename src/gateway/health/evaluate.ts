@@ -145,7 +145,7 @@ function networkFindings({ network }: ClusterState): FindingDocument[] {
   })
 }
 
-/** Stores of earlier releases report no policy, and count for neither side. */
+/** A store that is down or has no gateway reports no policy, and counts for neither side. */
 function tokenFindings({ stores, observer }: ClusterState): FindingDocument[] {
   const gateways = observer.hasStore ? stores : [...stores, observer]
   const guarded = gateways.find(({ tokenPolicy }) => tokenPolicy === 'required')
@@ -210,7 +210,7 @@ function availabilityOf(state: ClusterState): Availability {
   const missing = stores.filter(({ answers }) => !answers).map(({ id }) => id)
   const present = new Set(stores.filter(({ answers }) => answers).map(({ id }) => id))
   const shards = allShards(map)
-  // Without the driver, or with an older one, the largest voter set is the best estimate.
+  // Without the driver, the largest voter set is the best estimate.
   const target =
     driver?.replicas ?? shards.reduce((most, { replicas }) => Math.max(most, replicas.filter(isVoter).length), 0)
   const underReplicated = shards

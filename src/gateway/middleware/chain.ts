@@ -69,7 +69,7 @@ function clusterCheck(isReady: () => boolean): (exchange: Exchange, route: Route
     if (identity !== '') exchange.header('Flotilla-Cluster', identity)
     if (expected === '*') return true
     if (identity !== '') throw new FlotillaError(clusterReplaced())
-    // A ready gateway has no identity only if stores of earlier releases lead its cluster.
+    // A cluster that was founded without an identity can be ready before its driver has assigned one.
     if (isReady()) return true
     throw rejection('NOT_READY', 'this gateway has not found its cluster yet')
   }

@@ -1,6 +1,6 @@
 /**
  * The tokens that the placement group stores. Each is an internal cluster setting, `tokens.<name>`, so it reaches every
- * gateway as settings do. Every release preserves such settings and never shows their values. The token itself is
+ * gateway as settings do. Stores never show the values of such settings. The token itself is
  * `flotilla.<name>.<secret>`, so that a request needs only one comparison.
  */
 import { z } from 'zod'

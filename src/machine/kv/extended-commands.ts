@@ -1,7 +1,6 @@
 /**
- * The extended flag marks a command that needs cluster format 8: it has an operation or a size that older releases
- * cannot decode. They recognise the flag as unknown and stop. Without it, they would skip the command as malformed and
- * diverge. For the same reason, such a command without the flag is malformed in this release too.
+ * The extended flag marks a command with an operation or a size that the basic layouts do not allow. The contents
+ * determine the flag, and a command whose flag does not match them is malformed.
  */
 import { LIMITS } from '../../base/index.ts'
 import { specOf } from './operation-table.ts'

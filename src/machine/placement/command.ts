@@ -100,7 +100,7 @@ export function decodePlacementCommand(bytes: Uint8Array): PlacementCommand | Ma
   }
 }
 
-/** Older commands have neither an author nor a time. */
+/** The author and the time are optional in the log. */
 function configure(
   plain: unknown,
   expected: unknown,

@@ -78,7 +78,7 @@ export function configHistoryToPlain(history: readonly ConfigChange[]): readonly
   ])
 }
 
-/** Returns undefined for invalid input. An older state without a history yields an empty one. */
+/** Returns undefined for invalid input. A saved state without a history yields an empty one. */
 export function configHistoryFromPlain(plain: unknown): ConfigChange[] | undefined {
   if (plain === undefined || plain === null) return []
   if (!Array.isArray(plain) || plain.length > HISTORY_MAX) return undefined

@@ -1,6 +1,6 @@
 /**
  * Confirmed differences between replicas. A finding belongs to a key range, so the children of a split inherit it.
- * Each is a cluster setting, which every release replicates unchanged. Their ranges are disjoint.
+ * Each is a cluster setting. Their ranges are disjoint.
  *
  *   name   inconsistent.ID
  *   value  [start, end or null, [[store, ...], ...], wall-clock time, settings version]

@@ -1,4 +1,4 @@
-/** The cluster identity is stored as a cluster setting, because every release preserves and distributes unknown ones. */
+/** The cluster identity is stored as a cluster setting. */
 
 import { isBootstrapped, type ShardMap } from '../../../shard-map/index.ts'
 import { IDENTITY_SETTING } from '../../base/index.ts'
@@ -12,7 +12,7 @@ export function clusterIdentityIn({ settings }: ClusterConfig): string {
 
 /**
  * The command is conditional on the settings version, so it cannot replace the identity of an earlier leader. A cluster
- * that has a shard map already was bootstrapped by an earlier release, and does not get the `foundingSettings`.
+ * that has a shard map already is not new, and does not get the `foundingSettings`.
  */
 export function assignIdentity(
   { map, config: { version } }: { readonly map: ShardMap; readonly config: ClusterConfig },

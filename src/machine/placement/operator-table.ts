@@ -40,7 +40,7 @@ export interface SavedOperators {
   readonly operators: readonly OperatorRecord[]
   readonly pauses: readonly (readonly [SchedulerName, number])[]
   readonly wantedLearners: readonly WantedLearner[]
-  /** Undefined in states saved by older releases. */
+  /** A saved state may lack it. */
   readonly rangeChanges: readonly RangeChange[] | undefined
 }
 
@@ -322,7 +322,7 @@ function refused(reason: OperatorRejection, message: string): OperatorResult {
 class RangeChanges {
   readonly #changes = new Map<ShardId, RangeChange>()
 
-  /** An older state has no such entries, so they are derived from its `finished` operators. */
+  /** If a saved state has no such entries, they are derived from its `finished` operators. */
   restore(saved: readonly RangeChange[] | undefined, finished: Iterable<OperatorRecord>): void {
     for (const change of saved ?? []) this.#changes.set(change.shard, change)
     if (saved === undefined) for (const operator of finished) this.record(operator)

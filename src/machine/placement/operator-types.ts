@@ -85,7 +85,7 @@ export type OperatorCommand =
       readonly atMs: number
       /**
        * The number of started steps that the rollback covers. The command is rejected if more have started since.
-       * Absent in logs of older releases.
+       * A logged command may lack it.
        */
       readonly begun?: number | undefined
     }

@@ -350,7 +350,7 @@ function documentOf(context: OperateContext, operator: OperatorRecord): object {
   return { ...document, ...progressOf(context, operator.plan, true) }
 }
 
-/** The progress fields of a drain or decommission. An obstacle replaces `waitsFor`, which older clients also show. */
+/** The progress fields of a drain or decommission. An obstacle replaces `waitsFor`. */
 function progressOf(context: OperateContext, plan: PlannedOperator | StoreOperator, hasStarted: boolean): object {
   if (plan.kind !== 'drain' && plan.kind !== 'decommission') return {}
   const movement = context.movements?.describe({ kind: plan.kind, store: plan.store }, movementInputs(context))

@@ -37,7 +37,7 @@ export class HeatCopy {
     this.#polledMs = nowMs
     const request = { kind: 'operate', request: { what: 'heat-steps', after: last } } as const
     this.#calls.callStore(leader, request, TIMEOUT_MS, (reply) => {
-      // Older releases and deposed leaders reject this request.
+      // Deposed leaders reject this request.
       if (reply?.kind !== 'operate' || !reply.answer.ok) return
       const steps = readSteps(reply.answer.document)
       this.#heat.learn(steps)

@@ -102,7 +102,7 @@ export class ClusterPolicy {
   }
 }
 
-/** The startup settings of every store. They are undefined if it is absent or runs an earlier release. */
+/** The startup settings of every store. They are undefined if it is absent. */
 type Reports = ReadonlyMap<StoreId, Policy | undefined>
 
 export interface PolicyInput {

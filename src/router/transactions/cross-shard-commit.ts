@@ -131,7 +131,7 @@ async function awaitBarrier(
   const waiting = route(context, target, options).then(
     () => true,
     (error: unknown) => {
-      // A store before 0.7.0 rejects the request. The next attempt reports any other failure.
+      // The next attempt reports the failure.
       if (error instanceof FlotillaError) return false
       throw error
     },

@@ -1,8 +1,8 @@
 /**
  * The router side of the hot-key wait queue (`src/store/contention/hot-key-queue.ts`). Before preparing a write to a
  * contended key, a cross-shard transaction waits for its turn at the key's leader. Usually it learns that its read is
- * stale, at the cost of one message and no log entry. The queue is advisory: after a timeout, or with an older store,
- * the transaction proceeds.
+ * stale, at the cost of one message and no log entry. The queue is advisory: after a timeout, the
+ * transaction proceeds.
  */
 import { extended, sortBy } from '../../base/index.ts'
 import type { KvCheck, KvTransaction } from '../../machine/index.ts'

@@ -209,7 +209,7 @@ const DEFERRED_MS_MAX = 15
  * Deferred writes stay in their replica's `WaitingWrites`, so deadlines and shutdown apply to them as usual.
  *
  * A coordinator asks for this if all contended keys are in the primary shard. The write is proposed after 15 ms at the
- * latest, or when a request or read snapshot needs the lock. Older stores propose it immediately.
+ * latest, or when a request or read snapshot needs the lock.
  */
 class DeferredWrites {
   readonly #clock: Clock

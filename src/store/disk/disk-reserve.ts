@@ -113,7 +113,7 @@ export class DiskReserve implements StoreService {
       if (replica.leaderStore !== undefined) ledBy.get(replica.leaderStore)?.push([replica.group, replica.bytes])
     }
     for (const [peer, bytes] of ledBy) {
-      // The response is ignored: older releases reject the request, and it is repeated soon anyway.
+      // The response is ignored, because the request is repeated soon.
       transport.request(
         peer,
         encodeRequest({ kind: 'store-room', store: id, state, bytes }),

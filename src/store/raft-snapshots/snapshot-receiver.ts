@@ -28,7 +28,7 @@ const INSTALL_STALL_MS_MAX = 90_000
 
 interface Installation {
   readonly store: StoreId
-  /** Repeats the acknowledgement of the last chunk, which senders of every release take for progress. */
+  /** Repeats the acknowledgement of the last chunk, which the sender takes for progress. */
   readonly keepalive: SnapshotItem
   untilMs: number
 }

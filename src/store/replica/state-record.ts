@@ -31,11 +31,11 @@ export interface ReplicaDescriptor {
   /** Set while the shard is watched. A replica started from this record continues to retain changes for a while. */
   readonly watched?: Watched | undefined
   /**
-   * The wall-clock time of the last comparison of all replicas, or 0 in a new cluster. Releases up to 0.5.0 drop it, so
-   * it is absent if one of them has written the shard since.
+   * The wall-clock time of the last comparison of all replicas, or 0 in a new cluster. A stored record may lack it, and
+   * the shard then counts as never compared.
    */
   readonly comparedMs?: number | undefined
-  /** Set on the kept replica of a rebuild. As leader, it issues only higher revisions. Releases up to 0.5.0 drop it. */
+  /** Set on the kept replica of a rebuild. As leader, it issues only higher revisions. */
   readonly revisionFloor?: number | undefined
 }
 
@@ -173,7 +173,7 @@ function readDescriptor(parsed: unknown): ReplicaDescriptor | undefined {
   }
 }
 
-/** Older versions omit this field. */
+/** A stored record may lack this field. */
 function readAbsorbed(value: unknown): readonly Absorbed[] | undefined {
   if (value === undefined) return []
   if (!Array.isArray(value)) return undefined
@@ -200,7 +200,7 @@ function readShard(fields: Fields | undefined): Shard | undefined {
     return undefined
   if (!isNumber(counters?.membership) || !isNumber(counters.range) || !Array.isArray(replicas)) return undefined
   if (!replicas.every(isReplica)) return undefined
-  // An unbounded range omits `end`; older records may contain null.
+  // An unbounded range omits `end`, or has null.
   const epochRead = { membership: counters.membership, range: counters.range }
   return { ...fields, id, start, end: end ?? undefined, epoch: epochRead, replicas }
 }

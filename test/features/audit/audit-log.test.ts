@@ -164,7 +164,7 @@ testCluster('a delete with an unknown outcome is recorded without a quorum', asy
   )
 })
 
-testCluster('the slices of an older client form one approximate record', async (cluster) => {
+testCluster('slices that do not name their caller form one approximate record', async (cluster) => {
   const transport = openMemoryTransport(cluster.hub, { clusterId: 'audit', address: 'old', incarnation: '', ...world })
   const { store } = cluster.node()
   for (const { id, start, end, epoch } of store.map.map.shards) {

@@ -213,16 +213,6 @@ test('differing replicas make the cluster unhealthy, and so does not knowing whe
   assert.deepEqual([unknown.ok, unknown.findings?.[0]?.code], [false, 'driver-unreachable'])
 })
 
-test('findings stay visible while the placement driver runs an older release', async (t) => {
-  const cache = new Map([['inconsistent.1-0', ['', null, [['s1', 's2'], ['s3']], 1, 1]]])
-  const unused = (): never => assert.fail()
-  const h = await startHarness(t, {
-    settings: { cache, show: () => ({}), update: unused, plan: unused, display: unused },
-  })
-  const { ok, findings }: StatusDocument = await (await h.ask('/admin/status')).json()
-  assert.deepEqual([ok, findings?.[0]?.code], [false, 'replicas-differ'])
-})
-
 test('stores are named as lost only if they block a quorum and have no usable replica', () => {
   const advice = (ids: string, shards: readonly number[]): string => {
     const state = stateOf(['abc', 'abc'], 'abc', shards)

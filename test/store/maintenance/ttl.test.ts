@@ -1,4 +1,4 @@
-/** TTLs expire on every replica across leader changes, and are never sent to a store of an older release. */
+/** TTLs expire on every replica across leader changes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'

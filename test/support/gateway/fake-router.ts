@@ -71,7 +71,8 @@ export class FakeRouter implements RouterWithFeatures {
   onOperate: (request: OperateRequest) => unknown = ({ what }) => {
     if (what === 'show-operator' || what === 'cancel-operator')
       throw failure({ code: 'OPERATOR_NOT_FOUND', message: 'there is no such operator' })
-    if (what === 'show-consistency') throw failure({ code: 'NOT_READY', message: 'older', reason: 'upgrade-required' })
+    if (what === 'show-consistency')
+      return { intervalSeconds: 86_400, oldestCheckAgeSeconds: 60, uncheckedShards: 0, findings: [] }
     return { operators: [] }
   }
   readonly operated: OperateRequest[] = []

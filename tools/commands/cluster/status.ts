@@ -16,16 +16,10 @@ import {
   wrapFor,
   write,
 } from '../../cli/index.ts'
-import type { Older } from '../../cli/older.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { movementRows } from './movement-text.ts'
 
-/** Release 0.1.0 reports neither advice nor the missing stores. */
-type Status = Older<Omit<StatusDocument, 'stores'>, 'next'> & {
-  readonly stores: Older<StatusDocument['stores'], 'missing'>
-}
-
-const COLUMNS: readonly Column<Status>[] = [
+const COLUMNS: readonly Column<StatusDocument>[] = [
   { name: 'ok', value: (status) => status.ok },
   { name: 'health', value: (status) => status.health },
   { name: 'version', value: (status) => status.version },
@@ -37,7 +31,7 @@ const COLUMNS: readonly Column<Status>[] = [
   { name: 'operatorsRunning', value: (status) => status.operators.running },
   { name: 'placementLeader', value: (status) => status.placement.leader },
   { name: 'placementTerm', value: (status) => status.placement.term },
-  { name: 'storesMissing', value: (status) => status.stores.missing?.join(' ') },
+  { name: 'storesMissing', value: (status) => status.stores.missing.join(' ') },
   { name: 'next', value: (status) => status.next },
 ]
 
@@ -65,7 +59,7 @@ export function addStatus(parent: Command, registry: Registry): void {
 }
 
 /** An isolated store knows nothing about the cluster, so the other endpoints are tried too. */
-async function fetchStatus(session: Session): Promise<{ readonly document: Status; readonly text: string }> {
+async function fetchStatus(session: Session): Promise<{ readonly document: StatusDocument; readonly text: string }> {
   const first = await callAdmin(session.client, (admin) => admin.status())
   if (first.document.isolated !== true || session.endpoints.length === 1) return first
   const attempts = session.endpoints.map(async (endpoint) => {
@@ -95,9 +89,9 @@ const NETWORK_COLUMNS: readonly Column<StoreNetworkDocument>[] = [
   },
 ]
 
-function statusTable(status: Status): string {
+function statusTable(status: StatusDocument): string {
   const { stores, shards, placement, operators } = status
-  const missing = (stores.missing ?? []).map((store) => printable(store))
+  const missing = stores.missing.map((store) => printable(store))
   const leaders = Object.entries(status.leaders).map(([store, count]) => `${store} ${count}`)
   const details = formatDetails([
     ['stores', `${stores.up} of ${stores.total} up${missing.length === 0 ? '' : `, missing: ${missing.join(', ')}`}`],
@@ -136,7 +130,7 @@ function statusTable(status: Status): string {
   return `${printable(status.health)}${next}${status.isolated === true ? '' : `\n\n${details}`}${findings.length === 0 ? '' : '\n'}${findings.join('')}${network}`
 }
 
-function consistencyRows({ consistency, shards }: Status): [string, string][] {
+function consistencyRows({ consistency, shards }: StatusDocument): [string, string][] {
   if (consistency === undefined) return []
   const { findings, oldestCheckAgeSeconds, uncheckedShards, intervalSeconds } = consistency
   const parts = [

@@ -204,7 +204,7 @@ export class AuditLog {
     if (peer.exchange !== undefined) return peer.exchange
     const { transport } = this.#options
     const { sequence } = this.#table
-    // A store that is down or runs an older release is sent no entries until it responds.
+    // A store that is down is sent no entries until it responds.
     const contents = this.#table.changesAfter(peer.hasFailed ? sequence : peer.sent)
     const request = { kind: 'recall', what: 'audit', query: { contents, after: peer.received } } as const
     peer.exchange = new Promise((resolve) =>

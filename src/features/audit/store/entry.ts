@@ -24,7 +24,7 @@ export interface Subject {
   readonly token: string | null
   /** The state of the purged jobs, or the phase of the restore that replaces the range. */
   readonly state: string | null
-  /** Equal for all attempts of an idempotent HTTP request. Release 0.5.0 drops it. */
+  /** Equal for all attempts of an idempotent HTTP request. */
   readonly retryId?: string
 }
 

@@ -125,8 +125,8 @@ function classOf(total: Entry): string {
   return mayHaveDeleted(total) ? `${total.type} ${total.token} ${Math.floor(Math.log10(total.deleted))}` : ''
 }
 
-// The audit entry of `restore --replace`, which deletes keys one by one and therefore reports itself. It has the type of
-// a range delete, because release 0.5.0 rejects a log that contains any other.
+// The audit entry of `restore --replace`, which deletes keys one by one and therefore reports itself. It is stored with
+// the type of a range delete.
 
 export interface RestoreReport {
   /** Equal in both reports of one run. */

@@ -20,7 +20,7 @@ export interface ClusterInventory extends Inventories {
 /** Allows for a store with many thousands of replicas. */
 const INVENTORY_TIMEOUT_MS = 3_000
 
-/** Rejects if a store cannot take part, for example because it runs an older release. */
+/** Rejects if a store responds with an error. */
 export async function collectInventories(
   channel: Channel,
   first: readonly StoreId[],

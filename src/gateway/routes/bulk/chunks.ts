@@ -29,7 +29,7 @@ const parameters: readonly ParameterDefinition[] = [
 const checksumDocument = z.object({
   keys: z.int(),
   checksum: z.int().describe('Covers keys and values without a TTL. Add the pages modulo 2^52.'),
-  ttlChecksum: z.int().optional().describe('The same for keys with a TTL. Absent if the store is older than 0.5.0.'),
+  ttlChecksum: z.int().optional().describe('The same for keys with a TTL.'),
   next: z.string().nullable().describe('The start of the rest of the range in base64, or null at its end.'),
 })
 
@@ -76,7 +76,7 @@ export function chunkRoutes(): RouteDefinition[] {
       responses: [
         {
           status: 204,
-          description: 'Later reads that overlap the range fail with SNAPSHOT_LOST, except on stores before 0.7.0',
+          description: 'Later reads that overlap the range fail with SNAPSHOT_LOST',
         },
       ],
     },

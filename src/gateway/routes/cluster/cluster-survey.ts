@@ -5,13 +5,7 @@
 
 import type { Shard, ShardMap, StoreInfo } from '../../../../shard-map/index.ts'
 import { isError, sleep } from '../../../base/index.ts'
-import {
-  type ConsistencyDocument,
-  FlotillaError,
-  inconsistencyDocuments,
-  type PlacementStatus,
-  type ShardDescription,
-} from '../../../protocol/index.ts'
+import type { ConsistencyDocument, PlacementStatus, ShardDescription } from '../../../protocol/index.ts'
 import type { CallOptions, ShardLeadership } from '../../../router/index.ts'
 import type { OperatorsDocument, StatusDocument, StoreDocument, StoreNetworkDocument } from '../../documents/index.ts'
 import { fetchBackups } from '../../health/backups.ts'
@@ -80,7 +74,9 @@ export async function surveyStatus(exchange: Inquiry, options: GatewayOptions): 
     survey.placement === undefined
       ? undefined
       : unlessUnreachable(exchange.services.router.admin.operate({ what: 'list-operators' }, partOptions(exchange))),
-    survey.placement === undefined ? undefined : unlessUnreachable(surveyConsistency(exchange, survey.map, options)),
+    survey.placement === undefined
+      ? undefined
+      : unlessUnreachable(exchange.services.router.admin.operate({ what: 'show-consistency' }, partOptions(exchange))),
     // The status must be available even if the shard with these keys is damaged.
     fetchBackups(exchange.services.router, survey.map, partOptions(exchange, DEGRADED_TIMEOUT_MS)).catch(
       () => undefined,
@@ -96,7 +92,7 @@ export async function surveyStatus(exchange: Inquiry, options: GatewayOptions): 
     leaderless: shards.filter(({ leader }) => leader === undefined).map(({ shard }) => shard.id),
     // Without the driver's findings, the cluster must not be reported as healthy.
     driver: compared === undefined ? undefined : survey.placement,
-    consistency: compared?.consistency,
+    consistency: compared as ConsistencyDocument | undefined,
     leaderZone: leaderZoneIn(options.settings?.show(options.settings.cache)),
     network: network === undefined ? [] : await surveyNetwork(exchange, stores, network),
     movements,
@@ -111,24 +107,6 @@ export async function surveyStatus(exchange: Inquiry, options: GatewayOptions): 
     },
   }
   return statusShape(options.version, state, stores, shards, survey.placement, running)
-}
-
-/** A placement driver of an older release compares nothing, but still distributes the findings as settings. */
-async function surveyConsistency(
-  exchange: Inquiry,
-  map: ShardMap,
-  { settings }: GatewayOptions,
-): Promise<{ readonly consistency?: ConsistencyDocument }> {
-  try {
-    const document = await exchange.services.router.admin.operate({ what: 'show-consistency' }, partOptions(exchange))
-    return { consistency: document as ConsistencyDocument }
-  } catch (error) {
-    if (!(error instanceof FlotillaError) || error.reason !== 'upgrade-required') throw error
-    const findings = settings === undefined ? [] : inconsistencyDocuments(map, settings.cache)
-    if (findings.length === 0) return {}
-    const uncheckedShards = map.shards.filter(({ replicas }) => replicas.length > 1).length
-    return { consistency: { intervalSeconds: 0, oldestCheckAgeSeconds: null, uncheckedShards, findings } }
-  }
 }
 
 /**

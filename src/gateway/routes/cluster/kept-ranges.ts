@@ -6,7 +6,7 @@ import { bytesToLatin1, LIMITS, sleep, utf8Encode } from '../../../base/index.ts
 import { FlotillaError, type KeptRange, keptRangeChange, keptRangesIn } from '../../../protocol/index.ts'
 import type { KeptRangeDocument } from '../../documents/index.ts'
 import { percentDecode, percentEncode } from '../../encoding/percent.ts'
-import { invalidArgument, rejection } from '../../failures.ts'
+import { invalidArgument } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { dryRunParameter, json, operating } from '../../openapi/admin-definitions.ts'
 import type { RouteDefinition } from '../../openapi/route-definition.ts'
@@ -99,11 +99,7 @@ async function tryToStore(exchange: Exchange, range: KeptRange, wallMs: number):
   } catch (error) {
     const code = error instanceof FlotillaError ? error.code : undefined
     if (code === 'OPERATOR_CONFLICT' && exchange.remainingMs >= 2 * RETRY_MS_MAX) return false
-    if (code !== 'INVALID_ARGUMENT') throw error
-    throw rejection(
-      'NOT_READY',
-      'the placement driver runs an older release, which cannot keep boundaries; upgrade all stores',
-    )
+    throw error
   }
 }
 

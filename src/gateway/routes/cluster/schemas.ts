@@ -107,7 +107,10 @@ export const movement = z
   })
   .meta({ id: 'Movement' })
 
-const movements = z.array(movement).optional().describe('The data movements in progress. Absent before release 0.5.0.')
+const movements = z
+  .array(movement)
+  .optional()
+  .describe('The data movements in progress. Absent unless the placement driver responds.')
 
 export const operator = z
   .looseObject({
@@ -391,10 +394,8 @@ export const status = z
     operators: z.object({ running: z.int().nullable().describe('Null while the placement driver is unreachable.') }),
     placement: z.object({ leader: z.string().nullable(), term: z.int().nullable() }),
     movements,
-    consistency: consistency
-      .optional()
-      .describe('Absent unless the placement driver responds and runs 0.6.0 or later.'),
-    findings: z.array(finding).optional().describe('Absent before release 0.4.0.'),
+    consistency: consistency.optional().describe('Absent unless the placement driver responds.'),
+    findings: z.array(finding).optional(),
     format: z
       .object({
         inUse: z.int(),
@@ -416,7 +417,7 @@ export const status = z
       .boolean()
       .optional()
       .describe('True if this process is cut off, so that its view says nothing about the cluster.'),
-    network: z.array(storeNetwork).optional().describe('Of each store that responds and runs 0.3.0 or later.'),
+    network: z.array(storeNetwork).optional().describe('Of each store that responds.'),
     backups: z.array(backup).optional().describe('Present if a backup has reported its age in the last 30 days.'),
     feeds: z.array(feed).optional().describe('Present if feeds are configured.'),
   })

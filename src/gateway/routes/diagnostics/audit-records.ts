@@ -1,8 +1,3 @@
-/**
- * The audit log as part of an event list. A record replaces the events that gateways and leaders emitted for the same
- * delete. Each page reads the whole log, which is small, so that this does not depend on where a page ends.
- */
-import { FlotillaError } from '../../../protocol/index.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import type { EventQuery, EventView } from '../../ports/history-port.ts'
 import type { MissingStore } from './fan-out.ts'
@@ -37,8 +32,6 @@ export async function queryAuditLog(
         timeoutMs,
       })) as AuditResponse
     } catch (error) {
-      // Stores up to 0.4.0 reject the topic, and 0.5.0 rejects the report of a restore.
-      if (error instanceof FlotillaError && error.code === 'INVALID_ARGUMENT') continue
       missing.push({ store, reason: `its audit log could not be read: ${String(error)}` })
     }
   }

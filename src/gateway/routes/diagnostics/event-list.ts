@@ -112,17 +112,13 @@ async function readAuditLog(
   const query = auditQueryOf(filter, only)
   if (isReplay || query === undefined) return {}
   const stores = pagers
-    .filter(({ store, canPage }) => canPage !== undefined && (hasStore || store !== exchange.services.storeId))
-    // The records of older stores have fewer fields.
-    .sort((a, b) => Number(b.canPage) - Number(a.canPage))
+    .filter(({ store, hasResponded }) => hasResponded && (hasStore || store !== exchange.services.storeId))
     .map(({ store }) => store)
   return await queryAuditLog(exchange, stores, query)
 }
 
 interface Batch {
   readonly events?: readonly EventView[]
-  /** Absent from stores up to 0.5.0, which ignore `untilMs` and `beforeId`. */
-  readonly canPage?: boolean
 }
 
 /** Reads one store's event history in batches, newest first. Positions are event ids, so clock changes lose nothing. */
@@ -131,8 +127,7 @@ class HistoryPager {
   readonly fetched: EventView[] = []
   /** The id of the last event that was consumed. */
   position: string | undefined
-  /** Undefined until the store has responded. */
-  canPage: boolean | undefined
+  hasResponded = false
   readonly #exchange: Exchange
   readonly #port: EventsPort
   readonly #filter: EventQuery
@@ -168,22 +163,13 @@ class HistoryPager {
   async fetch(wanted: number = BATCH_MAX): Promise<void> {
     const { store, position } = this
     const filter = { ...this.#filter, ...(position === undefined ? {} : { beforeId: position }) }
-    // An older store responds with its newest events, so only a full batch is likely to reach the bounds.
-    const limit = position === undefined && filter.untilMs === undefined ? Math.min(wanted, BATCH_MAX) : BATCH_MAX
-    const mine = async (): Promise<Batch> => ({ events: await this.#port.query(filter, limit), canPage: true })
+    const limit = position === undefined ? Math.min(wanted, BATCH_MAX) : BATCH_MAX
+    const mine = async (): Promise<Batch> => ({ events: await this.#port.query(filter, limit) })
     const { answers, missing } = await queryStores(this.#exchange, mine, 'events', { filter, limit }, store)
-    const { events = [], canPage = false }: Batch = answers[0]?.document ?? {}
-    if (answers.length > 0) this.canPage = canPage
-    this.fetched.push(...(canPage ? events : withinBounds(events, filter)))
-    const isCutOff = !canPage && events.length === BATCH_MAX
-    const reason = `until it is upgraded, it lists only its newest ${BATCH_MAX} matches; the audit log is not affected`
-    this.#missing = isCutOff ? [{ store, reason }] : missing
-    this.#hasMore = events.length === limit && !isCutOff
+    const { events = [] }: Batch = answers[0]?.document ?? {}
+    this.hasResponded ||= answers.length > 0
+    this.fetched.push(...events)
+    this.#missing = missing
+    this.#hasMore = events.length === limit
   }
-}
-
-function withinBounds(events: readonly EventView[], { beforeId, untilMs }: EventQuery): EventView[] {
-  const index = events.findIndex(({ id }) => id === beforeId)
-  if (beforeId !== undefined && index < 0) return []
-  return events.slice(index + 1).filter(({ ts }) => untilMs === undefined || Date.parse(ts) <= untilMs)
 }

@@ -6,7 +6,7 @@ export const identity = z
     identity: z
       .string()
       .optional()
-      .describe('Unique to one bootstrap. Absent until a store of release 0.6.0 or later has led the placement group.'),
+      .describe('Unique to one bootstrap. Absent until the placement driver has assigned it.'),
     name: z
       .string()
       .optional()

@@ -2,7 +2,7 @@
  * Encodes an idempotent write: an envelope with the idempotency key around an ordinary command.
  *
  *   0   1  format: 9
- *   1   1  flags: 1 wraps a transaction, so that older releases see an unknown command and not a malformed one
+ *   1   1  flags: 1 wraps a transaction
  *   2   4  range epoch
  *   6   2  number of positions
  *   8   6  cluster time of the proposal, set by the leader; also the start of any TTLs

@@ -35,7 +35,7 @@ function keyOf({ key }: WrittenKey): Key {
   return key
 }
 
-/** Before cluster format 8, coordinators sent a participant at most this many bytes of keys. */
+/** The most bytes of keys that a participant receives in a command without the extended flag. */
 export const LARGE_KEY_BYTES = LIMITS.lockBytesMax / 2
 
 /** Whether the lock set counts towards `LIMITS.largeLockBytesMax`. Only an extended command can create one. */

@@ -1,5 +1,5 @@
 /**
- * The write intent of an instance key whose receipts are staged (cluster format 9).
+ * The write intent of an instance key whose receipts are staged.
  *
  *   value   1 kind (19), receipts (`receipts.ts`), and an ordinary intent if the key is also written
  */

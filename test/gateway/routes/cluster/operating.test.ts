@@ -18,6 +18,7 @@ test('GET /admin/status summarises the cluster', async (t) => {
     leaders: { s1: 2, s2: 2, s3: 1 },
     operators: { running: 0 },
     placement: { leader: 's1', term: 3 },
+    consistency: { intervalSeconds: 86_400, oldestCheckAgeSeconds: 60, uncheckedShards: 0, findings: [] },
   })
   h.router.leaderOf.delete(3)
   h.router.before = (call) => {

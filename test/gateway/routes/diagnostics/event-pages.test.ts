@@ -17,7 +17,7 @@ function event(id: string, second: number, data = {}, type = 'range_deleted'): E
   return { id, ts: at(second), level: 'info', type, store: 's1', data: { startedAt: at(second), ...data } }
 }
 
-/** The lists are oldest first. s1 is local, and s3 ignores the bounds of a query, like release 0.5.0. */
+/** The lists are oldest first. s1 is local. */
 async function start(t: TestContext, lists: Partial<Record<'s1' | 's2' | 's3' | 'records', EventView[]>>) {
   const open = async (events: EventView[] = []) => {
     const history = await EventHistory.open({ directory: temporaryDirectory(t), wallMs: Date.now, segmentBytes: 1 })
@@ -27,10 +27,11 @@ async function start(t: TestContext, lists: Partial<Record<'s1' | 's2' | 's3' | 
   }
   const h = await startHarness(t, { history: await open(lists.s1) })
   const s2 = new EventFeeds(await open(lists.s2), systemClock)
+  const s3 = new EventFeeds(await open(lists.s3), systemClock)
   h.router.onRecall = (store, topic, query) => {
     const newest = (list: EventView[] = []) => list.toReversed().slice(0, (query as { limit: number }).limit)
     if (topic === 'audit') return { records: newest(lists.records) }
-    return store === 's2' ? s2.query(topic, query) : { events: newest(lists.s3) }
+    return (store === 's2' ? s2 : s3).query(topic, query)
   }
   const listAll = async (query: string, cursor = ''): Promise<EventView[]> => {
     const { events, next, truncated } = (await h.ask(`/events?${query}${cursor}`)).json()
@@ -64,14 +65,14 @@ test('pages contain each event once, despite equal times and clocks that were se
     await h.problem(`/events?${query}`, {}, 400, 'INVALID_ARGUMENT')
 })
 
-for (const store of ['s1', 's2', 's3'])
+for (const store of ['s1', 's2'])
   test(`a large delete is listed behind 1,100 small ones through ${store}`, async (t) => {
     const small = Array.from({ length: 1_100 }, (_, i) => event(`e${i}`, 10 + i, { requestId: `q${i}`, keys: 1 }))
     const large = { requestId: 'large', keys: 5_000 }
     const records = [event('r', 0, { ...large, start: 't/' }), ...small.slice(-700)]
     const { cli } = await start(t, { [store]: [event('e', 1, large), ...small], records })
     const { events, missing } = JSON.parse((await cli('--all')).stdout)
-    assert.deepEqual([events.length, missing.length], store === 's3' ? [1_001, 1] : [1_101, 0])
+    assert.deepEqual([events.length, missing.length], [1_101, 0])
     assert.equal(events.at(-1).data.start, 't/')
     assert.deepEqual(JSON.parse((await cli('--until', at(5))).stdout).events, events.slice(-1))
     assert.equal((await cli('--all', '-o', 'csv')).stdout.trimEnd().split('\n').length, events.length + 1)
