@@ -79,7 +79,12 @@ async function useEveryFeature(cluster: TestCluster): Promise<void> {
 
 test('a lone store grows to three, and then serves every feature without its founder', async () => {
   const placement = { schedulers: ['repair'] } as const
-  const options = { founders: 1, late: ['s2', 's3'], placement, placementOf: () => ({ ...PLACEMENT_DEFAULTS, replicas: 3 }) }
+  const options = {
+    founders: 1,
+    late: ['s2', 's3'],
+    placement,
+    placementOf: () => ({ ...PLACEMENT_DEFAULTS, replicas: 3 }),
+  }
   await TestCluster.with(options, async (cluster) => {
     await usersOf(cluster).create('ann', { email: 'ann@example.com' })
     for (const id of ['s2', 's3']) await cluster.start(id)

@@ -107,9 +107,12 @@ async function withNode(
     openTransport: async (incarnation) =>
       openMemoryTransport(hub, { clusterId: 'test', address: 's1', incarnation, ...world }),
   })
+  // The timers of a node do not keep the process alive.
+  const alive = setInterval(() => {}, 1_000)
   try {
     await use(node)
   } finally {
+    clearInterval(alive)
     await node.close()
   }
 }

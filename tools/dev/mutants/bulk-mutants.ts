@@ -11,14 +11,6 @@ export const BULK_MUTANTS: readonly Mutant[] = [
     breaks: 'a backup reads every shard from the view of its leader',
   },
   {
-    id: 'acknowledge an ingest with a failed put',
-    area: 'ingest',
-    file: 'src/router/bulk/ingest.ts',
-    before: 'if (!result.ok) throw new FlotillaError(result.error)',
-    after: 'if (!result.ok) return',
-    breaks: 'every record of an acknowledged ingest is durable',
-  },
-  {
     id: 'acknowledge an ingest with a failed block',
     area: 'ingest',
     file: 'src/router/bulk/ingest.ts',

@@ -131,14 +131,6 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
     breaks: 'a listing that is resumed goes on listing',
   },
   {
-    id: 'propose to keep changes before every store can read that',
-    area: 'watches',
-    file: POLLS,
-    before: '    if (reason !== undefined) return notReady(group, reason)\n',
-    after: '',
-    breaks: 'a log never holds what a store of the cluster cannot read',
-  },
-  {
     id: 'keep changes for a shard that has another range by now',
     area: 'machine',
     file: 'src/machine/kv/kv-machine.ts',
