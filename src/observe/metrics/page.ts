@@ -54,7 +54,7 @@ export function createMetrics(read: () => Partial<PartReading>, delay: LoopDelay
   return {
     contentType: registry.contentType,
     async metrics(health) {
-      const text = exposition({
+      const text = await exposition({
         ...read(),
         ...readHealth(health),
         flotilla_http_request_duration_seconds: requests.samples,
