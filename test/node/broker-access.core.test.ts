@@ -8,7 +8,7 @@ import { loadConfig } from '../../src/config/index.ts'
 import type { StatusDocument } from '../../src/gateway/documents/index.ts'
 import { connect } from '../../src/index.ts'
 import { type Reload, startGatewayProcess, startNode } from '../../src/node/index.ts'
-import { Authority } from '../../tools/dev/cluster/certificate-authority.ts'
+import { temporaryAuthority } from '../../tools/dev/cluster/certificate-files.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { freePort } from '../../tools/dev/cluster/ports.ts'
 import { run } from '../support/cli/run.ts'
@@ -53,8 +53,8 @@ async function reporters(address: string): Promise<string[]> {
 }
 
 test('a store with tokens or client certificates refuses to start an open broker', async (t) => {
-  const authority = new Authority(t)
-  const { certFile, keyFile } = authority.sign('gateway', 'IP:127.0.0.1')
+  const authority = await temporaryAuthority(t)
+  const { certFile, keyFile } = await authority.sign('gateway', '127.0.0.1')
   const tls = { 'gateway.tls': JSON.stringify({ certFile, keyFile, caFile: authority.caFile }) }
   const broker = await freeAddress()
   for (const flags of [

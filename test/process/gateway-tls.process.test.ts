@@ -72,11 +72,15 @@ test('a store with TLS verifies client certificates and reloads certificates on 
     assert.match(distrusting.stderr, /--ca/)
     assert.equal((await run(['get', 'b', '--cert', inside('client.crt')], { env: trust })).exitCode, 2)
 
-    assert.equal(await serverName(listen), 'server')
+    assert.equal(await serverName(listen), 'Flotilla server')
     writeFileSync(inside('gateway.crt'), RENEWED.cert)
     writeFileSync(inside('gateway.key'), RENEWED.key)
     store.signal('SIGHUP')
-    await poll('the new certificate is shown', START_MS_MAX, async () => (await serverName(listen)) === 'renewed')
+    await poll(
+      'the new certificate is shown',
+      START_MS_MAX,
+      async () => (await serverName(listen)) === 'Flotilla renewed',
+    )
     // Reject a mismatched key and a reload that removes protection.
     writeFileSync(inside('gateway.key'), CLIENT.key)
     for (const gateway of [config.gateway, { listen }, { listen, tls: { ...config.gateway.tls, caFile: undefined } }]) {
@@ -86,7 +90,7 @@ test('a store with TLS verifies client certificates and reloads certificates on 
       await poll('the store complains', START_MS_MAX, () =>
         store.lines.slice(before).some((line) => line.includes('the configuration was not reloaded')),
       )
-      assert.equal(await serverName(listen), 'renewed')
+      assert.equal(await serverName(listen), 'Flotilla renewed')
     }
     assert.doesNotMatch(store.lines.join('\n'), /PRIVATE KEY|BEGIN/)
     store.signal('SIGTERM')

@@ -1,104 +1,24 @@
-/**
- * Test-only TLS certificates for 127.0.0.1 and localhost, valid from 2020 to 2119. They were generated with `openssl
- * req` and `openssl ca`, because Node cannot create certificates.
- */
+/** TLS certificates for 127.0.0.1 and localhost, valid from 2020 until 2120. Each process has its own. */
+import { createAuthority, issue, type KeyPair } from '../../tools/provision/authority.ts'
+
 export interface Certificate {
   readonly cert: string
   readonly key: string
 }
 
+const VALIDITY = { notBefore: new Date('2020-01-01T00:00:00Z'), notAfter: new Date('2120-01-01T00:00:00Z') }
+
+async function signed(authority: KeyPair, name: string): Promise<Certificate> {
+  const { certificate, key } = await issue(authority, name, VALIDITY, ['127.0.0.1', 'localhost'])
+  return { cert: certificate, key }
+}
+
+const trusted = await createAuthority('test', Date.now())
+
 /** Signed `SERVER`, `RENEWED` and `CLIENT`. */
-export const CA = `-----BEGIN CERTIFICATE-----
-MIIBaTCCARCgAwIBAgICEAAwCgYIKoZIzj0EAwIwGzEZMBcGA1UEAwwQRmxvdGls
-bGEgdGVzdCBjYTAgFw0yMDAxMDEwMDAwMDBaGA8yMTIwMDEwMTAwMDAwMFowGzEZ
-MBcGA1UEAwwQRmxvdGlsbGEgdGVzdCBjYTBZMBMGByqGSM49AgEGCCqGSM49AwEH
-A0IABEUO/2XtuZPi5WnaQaQAQJ2FWsIK0ILn81CC4vsOgkLQU++UPFWP87ZkCxkL
-JhszTf0YUWesWwh2Jm72+PbdLuujQjBAMA8GA1UdEwEB/wQFMAMBAf8wDgYDVR0P
-AQH/BAQDAgIEMB0GA1UdDgQWBBSfPZDrj2NRVWl6/QAA/GJGP6EthjAKBggqhkjO
-PQQDAgNHADBEAiAu9QiMDfRvGL6umlxEA7A8hoLvHI6JPpA6/GwXGzuZzQIgMAA3
-ugyVAUOVPsGLmVJl/h57roVS/PDKgF+Ig5Ggeqs=
------END CERTIFICATE-----
-`
-
-export const SERVER: Certificate = {
-  cert: `-----BEGIN CERTIFICATE-----
-MIIBfDCCASKgAwIBAgICEAIwCgYIKoZIzj0EAwIwGzEZMBcGA1UEAwwQRmxvdGls
-bGEgdGVzdCBjYTAgFw0yMDAxMDEwMDAwMDBaGA8yMTIwMDEwMTAwMDAwMFowETEP
-MA0GA1UEAwwGc2VydmVyMFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAE9gTn2wzl
-F0wXx5AhF/lrBcW+Ek9GyPCwQiXUyvni5fs8bp1xfMT9vhup+CU1die65POXY99c
-dz1m1rWbonoOyaNeMFwwGgYDVR0RBBMwEYcEfwAAAYIJbG9jYWxob3N0MB0GA1Ud
-DgQWBBQOeiNL3nUwaVcmRFytw3FXydiY5DAfBgNVHSMEGDAWgBSfPZDrj2NRVWl6
-/QAA/GJGP6EthjAKBggqhkjOPQQDAgNIADBFAiADCxxwQMAM3S+/Oxb7E6GXDwMM
-Nv1hGouiwF8/edLdewIhAPcgghgmkFNlCNmMC2WoUk7hSja2JpT5fgZPfmLlgiG6
------END CERTIFICATE-----
-`,
-  key: `-----BEGIN PRIVATE KEY-----
-MIGHAgEAMBMGByqGSM49AgEGCCqGSM49AwEHBG0wawIBAQQgKw3XR16JZR6OPMop
-dl3pB3hJJHuCi7DyhWu7igf00b6hRANCAAT2BOfbDOUXTBfHkCEX+WsFxb4ST0bI
-8LBCJdTK+eLl+zxunXF8xP2+G6n4JTV2J7rk85dj31x3PWbWtZuieg7J
------END PRIVATE KEY-----
-`,
-}
-
-export const RENEWED: Certificate = {
-  cert: `-----BEGIN CERTIFICATE-----
-MIIBfTCCASOgAwIBAgICEAMwCgYIKoZIzj0EAwIwGzEZMBcGA1UEAwwQRmxvdGls
-bGEgdGVzdCBjYTAgFw0yMDAxMDEwMDAwMDBaGA8yMTIwMDEwMTAwMDAwMFowEjEQ
-MA4GA1UEAwwHcmVuZXdlZDBZMBMGByqGSM49AgEGCCqGSM49AwEHA0IABD/ULrSD
-qZz0ld3RNgavF69stdEgtHXtNlvjrrD7aNu695C4BfFEQcAeLabMVm4LKjBZ/8uM
-OpL13ZQwBuN17FajXjBcMBoGA1UdEQQTMBGHBH8AAAGCCWxvY2FsaG9zdDAdBgNV
-HQ4EFgQUA8Vcq3FNivYV3MT+w322iroG5y4wHwYDVR0jBBgwFoAUnz2Q649jUVVp
-ev0AAPxiRj+hLYYwCgYIKoZIzj0EAwIDSAAwRQIgOd26ov6Pfl4et0Kk2giZxGc1
-Wmb2Pt24o9HMNstkyxECIQCWATir/38aSfsltr3WzXZmiuWOJf7fV/uQHxFl7Bvr
-/Q==
------END CERTIFICATE-----
-`,
-  key: `-----BEGIN PRIVATE KEY-----
-MIGHAgEAMBMGByqGSM49AgEGCCqGSM49AwEHBG0wawIBAQQggZ70TWMSnJt1TNAN
-Fyamc1l/WkNkO/U4Z7XFUFD1O76hRANCAAQ/1C60g6mc9JXd0TYGrxevbLXRILR1
-7TZb466w+2jbuveQuAXxREHAHi2mzFZuCyowWf/LjDqS9d2UMAbjdexW
------END PRIVATE KEY-----
-`,
-}
-
-export const CLIENT: Certificate = {
-  cert: `-----BEGIN CERTIFICATE-----
-MIIBfDCCASKgAwIBAgICEAQwCgYIKoZIzj0EAwIwGzEZMBcGA1UEAwwQRmxvdGls
-bGEgdGVzdCBjYTAgFw0yMDAxMDEwMDAwMDBaGA8yMTIwMDEwMTAwMDAwMFowETEP
-MA0GA1UEAwwGY2xpZW50MFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAEPvUpcwVU
-uI2hYDzRf6AObKkxZgNWe9jpsXyVZVDpQ5RIztGglVN/gCV/91s2Wh/YTaEKGzKX
-Z0J1hsqGjK1nwqNeMFwwGgYDVR0RBBMwEYcEfwAAAYIJbG9jYWxob3N0MB0GA1Ud
-DgQWBBRBsJpvbmhmmGhDWO8iACSiQncfETAfBgNVHSMEGDAWgBSfPZDrj2NRVWl6
-/QAA/GJGP6EthjAKBggqhkjOPQQDAgNIADBFAiAwsVmZGt1p3r0RMT/X+6656+4e
-jfVydSk1FrmKYcg6RQIhAL4OxOgJ150XBWVvebpWDcEIbV8ThbMcl1G3pZwR4HVR
------END CERTIFICATE-----
-`,
-  key: `-----BEGIN PRIVATE KEY-----
-MIGHAgEAMBMGByqGSM49AgEGCCqGSM49AwEHBG0wawIBAQQgJdYUkD8BznRXNrzn
-QUZY2imGKSyygks0LHYmTBJDajWhRANCAAQ+9SlzBVS4jaFgPNF/oA5sqTFmA1Z7
-2OmxfJVlUOlDlEjO0aCVU3+AJX/3WzZaH9hNoQobMpdnQnWGyoaMrWfC
------END PRIVATE KEY-----
-`,
-}
-
+export const CA = trusted.certificate
+export const SERVER = await signed(trusted, 'server')
+export const RENEWED = await signed(trusted, 'renewed')
+export const CLIENT = await signed(trusted, 'client')
 /** Signed by an untrusted CA. */
-export const STRANGER: Certificate = {
-  cert: `-----BEGIN CERTIFICATE-----
-MIIBhDCCASmgAwIBAgICEAUwCgYIKoZIzj0EAwIwIDEeMBwGA1UEAwwVRmxvdGls
-bGEgdGVzdCBvdGhlckNhMCAXDTIwMDEwMTAwMDAwMFoYDzIxMjAwMTAxMDAwMDAw
-WjATMREwDwYDVQQDDAhzdHJhbmdlcjBZMBMGByqGSM49AgEGCCqGSM49AwEHA0IA
-BFapgyeBqLfXl0migxic9pmO326NlulE/3dUo3TKhdEno7g6lztLVaBl9ZWtJa2E
-TJ9el4n87MkEP6JNsPAsHZajXjBcMBoGA1UdEQQTMBGHBH8AAAGCCWxvY2FsaG9z
-dDAdBgNVHQ4EFgQUgGslRfHavpXDgQCTPBJ5kx2k69EwHwYDVR0jBBgwFoAUTSFl
-VlMs8gkWjaefJFDWAchV7dwwCgYIKoZIzj0EAwIDSQAwRgIhAO1to+CaOGbXdcPU
-yLDBOPFBLQbmxKeHn+RDr19YF4L9AiEA/MHm26/WdXAubSpKpSIPh2EV4FW/tyuC
-Ccni6gb1BbE=
------END CERTIFICATE-----
-`,
-  key: `-----BEGIN PRIVATE KEY-----
-MIGHAgEAMBMGByqGSM49AgEGCCqGSM49AwEHBG0wawIBAQQgv6VZJNKPG5PKqVtm
-lcD2AsCtjzTN0xjwnRl6ghmqSvyhRANCAARWqYMngai315dJooMYnPaZjt9ujZbp
-RP93VKN0yoXRJ6O4Opc7S1WgZfWVrSWthEyfXpeJ/OzJBD+iTbDwLB2W
------END PRIVATE KEY-----
-`,
-}
+export const STRANGER = await signed(await createAuthority('other', Date.now()), 'stranger')

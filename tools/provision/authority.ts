@@ -50,10 +50,13 @@ export function expiryOf({ certificate }: KeyPair): Date {
   return new x509.X509Certificate(certificate).notAfter
 }
 
-/** Issues a client certificate. With `hosts`, it is also a server certificate for them, as a NATS route needs both. */
+/**
+ * Issues a client certificate. With `hosts`, it is also a server certificate for them, as a NATS route needs both. Without
+ * a `name`, it has no common name.
+ */
 export async function issue(
   authority: KeyPair,
-  name: string,
+  name: string | undefined,
   validity: Validity,
   hosts: readonly string[] = [],
 ): Promise<KeyPair> {
@@ -63,7 +66,7 @@ export async function issue(
   const { clientAuth, serverAuth } = x509.ExtendedKeyUsage
   const certificate = await x509.X509CertificateGenerator.create({
     ...validity,
-    subject: [{ CN: [`Flotilla ${name}`] }],
+    subject: [name === undefined ? { O: ['Flotilla'] } : { CN: [`Flotilla ${name}`] }],
     issuer: issuer.subjectName,
     publicKey: keys.publicKey,
     signingKey: await signingKeyOf(authority),

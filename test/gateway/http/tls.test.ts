@@ -46,7 +46,7 @@ function raw(h: Harness, bytes: string): Promise<string> {
 
 test('serves TLS and rejects plaintext', async (t) => {
   const h = await start(t)
-  assert.deepEqual(await ask(h), { status: 200, name: 'server' })
+  assert.deepEqual(await ask(h), { status: 200, name: 'Flotilla server' })
   assert.equal((await ask(h, { ca: [] })).code, 'UNABLE_TO_VERIFY_LEAF_SIGNATURE')
   assert.doesNotMatch(await raw(h, 'GET /livez HTTP/1.1\r\nHost: a\r\n\r\n'), /HTTP|alive/)
   assert.doesNotMatch(await raw(h, '\x16\x03\x01\xff\xff\x01garbage'.repeat(10)), /HTTP/)
@@ -83,9 +83,9 @@ test('rotation affects only new connections, and invalid certificates change not
   const old = tls.connect({ port: h.gateway.port, host: '127.0.0.1', ca: CA })
   await new Promise((resolve) => old.once('secureConnect', resolve))
   h.gateway.setTls(RENEWED)
-  assert.equal((await ask(h)).name, 'renewed')
+  assert.equal((await ask(h)).name, 'Flotilla renewed')
   assert.throws(() => h.gateway.setTls({ cert: SERVER.cert, key: CLIENT.key }))
-  assert.equal((await ask(h)).name, 'renewed')
+  assert.equal((await ask(h)).name, 'Flotilla renewed')
   const answer = new Promise<string>((resolve) =>
     old.once('data', (chunk: Buffer) => resolve(chunk.toString('latin1'))),
   )

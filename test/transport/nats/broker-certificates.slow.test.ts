@@ -2,12 +2,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { openNatsTransport, TransportError } from '../../../src/transport/index.ts'
-import {
-  Authority,
-  type CertificateFiles,
-  hasOpenssl,
-  OPENSSL_ABSENT,
-} from '../../../tools/dev/cluster/certificate-authority.ts'
+import { type CertificateFiles, temporaryAuthority } from '../../../tools/dev/cluster/certificate-files.ts'
 import {
   findNatsServer,
   NATS_SERVER_ABSENT,
@@ -18,7 +13,7 @@ import { startNatsCluster } from '../../support/nats-cluster.ts'
 import { LogText, until } from '../support.ts'
 import { natsOptions } from './nats-fixture.ts'
 
-const skip = findNatsServer() === undefined ? NATS_SERVER_ABSENT : hasOpenssl() ? false : OPENSSL_ABSENT
+const skip = findNatsServer() === undefined ? NATS_SERVER_ABSENT : false
 if (skip !== false) console.log(skip)
 
 function keepAlive(t: TestContext): void {
@@ -42,15 +37,15 @@ const isRefused = (error: unknown): boolean =>
 
 test('the certificate must match the dialled address', { skip }, async (t) => {
   keepAlive(t)
-  const authority = new Authority(t)
+  const authority = await temporaryAuthority(t)
   const { caFile } = authority
   const cases: readonly (readonly [names: string[], believedAt: string[], refusedAt: string[]])[] = [
-    [['IP:127.0.0.1'], ['127.0.0.1'], ['localhost']],
-    [['DNS:localhost'], ['localhost'], ['127.0.0.1']],
-    [['IP:127.0.0.2', 'DNS:nats.example'], [], ['127.0.0.1', 'localhost']],
+    [['127.0.0.1'], ['127.0.0.1'], ['localhost']],
+    [['localhost'], ['localhost'], ['127.0.0.1']],
+    [['127.0.0.2', 'nats.example'], [], ['127.0.0.1', 'localhost']],
   ]
   for (const [names, believedAt, refusedAt] of cases) {
-    const { port } = await serverWith(t, authority.sign('server', ...names))
+    const { port } = await serverWith(t, await authority.sign('server', ...names))
     for (const host of believedAt) {
       // TLS is enabled by the server's offer, the URL scheme, or the options.
       for (const scheme of ['nats', 'tls']) {
@@ -70,9 +65,9 @@ test('the certificate must match the dialled address', { skip }, async (t) => {
 
 test('the server with a matching certificate is chosen among several', { skip }, async (t) => {
   keepAlive(t)
-  const authority = new Authority(t)
-  const wrong = await serverWith(t, authority.sign('wrong', 'IP:127.0.0.2', 'DNS:localhost'))
-  const right = await serverWith(t, authority.sign('right', 'IP:127.0.0.1'))
+  const authority = await temporaryAuthority(t)
+  const wrong = await serverWith(t, await authority.sign('wrong', '127.0.0.2', 'localhost'))
+  const right = await serverWith(t, await authority.sign('right', '127.0.0.1'))
   for (const servers of [
     [wrong.url, right.url],
     [right.url, wrong.url],
@@ -90,15 +85,17 @@ test('the server with a matching certificate is chosen among several', { skip },
 
 test('an advertised server is verified against the advertised address', { skip }, async (t) => {
   keepAlive(t)
-  const authority = new Authority(t)
+  const authority = await temporaryAuthority(t)
   const tls = { caFile: authority.caFile }
   for (const [names, isBelieved] of [
-    ['IP:127.0.0.1', true],
-    ['DNS:localhost', false],
+    ['127.0.0.1', true],
+    ['localhost', false],
   ] as const) {
-    const members = ['DNS:localhost', names].map((name, place) => ({
-      config: [tlsOf(authority.sign(`server-${place}`, name))],
-    }))
+    const members = await Promise.all(
+      ['localhost', names].map(async (name, place) => ({
+        config: [tlsOf(await authority.sign(`server-${place}`, name))],
+      })),
+    )
     const [first, second] = (await startNatsCluster(t, members)) as [NatsServer, NatsServer]
     const logger = new LogText()
     const transport = await openNatsTransport(natsOptions(`nats://localhost:${first.port}`, { tls, logger }))

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { Authority, hasOpenssl, OPENSSL_ABSENT } from '../../../../tools/dev/cluster/certificate-authority.ts'
+import { temporaryAuthority } from '../../../../tools/dev/cluster/certificate-files.ts'
 import { poll } from '../../../../tools/dev/cluster/poll.ts'
 import { freePort } from '../../../../tools/dev/cluster/ports.ts'
 import {
@@ -64,11 +64,9 @@ describe('etcd', { skip: SKIP.etcd }, () => {
     assertExit(await running.finish(), 0)
   })
 
-  it('authentication works together with a client certificate', {
-    skip: !hasOpenssl() && OPENSSL_ABSENT,
-  }, async (t) => {
-    const authority = new Authority(t)
-    const named = authority.sign('root', 'IP:127.0.0.1')
+  it('authentication works together with a client certificate', async (t) => {
+    const authority = await temporaryAuthority(t)
+    const named = await authority.sign('root', '127.0.0.1')
     const url = `https://127.0.0.1:${await freePort()}`
     const args = [
       '--cert-file',
@@ -94,7 +92,7 @@ describe('etcd', { skip: SKIP.etcd }, () => {
       keyFile,
     ]
     assertFailure(await target.copy(secured, ...flags(named)), 1, 'UNAUTHENTICATED')
-    const running = target.follow(secured, ...flags(authority.sign('', 'IP:127.0.0.1')))
+    const running = target.follow(secured, ...flags(await authority.sign(undefined, '127.0.0.1')))
     assertExit(await running.finish(), 0)
     assert.deepEqual(await target.contents(), { a: '1' })
   })

@@ -12,7 +12,7 @@ import { promisify } from 'node:util'
 import type { SeededRandom } from '../../../../src/base/index.ts'
 import type { Client } from '../../../../src/client/index.ts'
 import { connect } from '../../../../src/embed/index.ts'
-import { Authority } from '../../cluster/certificate-authority.ts'
+import { temporaryAuthority } from '../../cluster/certificate-files.ts'
 import { ManagedProcess } from '../../cluster/managed-process.ts'
 import { Deadline, delay, poll } from '../../cluster/poll.ts'
 import { freePort } from '../../cluster/ports.ts'
@@ -128,9 +128,9 @@ export class Soak {
 
   async start(random: SeededRandom): Promise<void> {
     const { cluster, recorder } = this.#chaos
-    const authority = new Authority({ after: (cleanUp) => this.#cleanUps.push(cleanUp) })
+    const authority = await temporaryAuthority({ after: (cleanUp) => this.#cleanUps.push(cleanUp) })
     const listen = `127.0.0.1:${await freePort()}`
-    const tls = authority.sign('gateway', 'IP:127.0.0.1')
+    const tls = await authority.sign('gateway', '127.0.0.1')
     const gateway = await cluster.startGateway('gateway', { gateway: { listen, tls, tokens: TEST_TOKENS } })
     this.#environment = {
       FLOTILLA_ENDPOINT: `https://${listen}`,

@@ -5,7 +5,6 @@ import { runChaos } from '../../../../../tools/dev/chaos/run.ts'
 import { SOAK_FAULTS } from '../../../../../tools/dev/chaos/soak/faults.ts'
 import { trendOf } from '../../../../../tools/dev/chaos/soak/soak.ts'
 import { ANY_BROKER } from '../../../../../tools/dev/cluster/broker-process.ts'
-import { hasOpenssl, OPENSSL_ABSENT } from '../../../../../tools/dev/cluster/certificate-authority.ts'
 import { TEST_SEED } from '../../../../support/seed.ts'
 
 test('steady growth is a leak, but a warm-up and a sawtooth are not', () => {
@@ -29,7 +28,7 @@ test('steady growth is a leak, but a warm-up and a sawtooth are not', () => {
   )
 })
 
-const skip = process.platform === 'linux' ? !hasOpenssl() && OPENSSL_ABSENT : 'requires /proc'
+const skip = process.platform !== 'linux' && 'requires /proc'
 
 test('every feature makes progress and keeps its invariant through a minute of faults', { skip }, async () => {
   const failures = await runChaos({
