@@ -33,6 +33,7 @@ export {
 } from './cluster-records.ts'
 export type { ClusterTime } from './cluster-time.ts'
 export { contentHash } from './content-hash.ts'
+export { type CsvValue, csvRow, csvText } from './csv.ts'
 export { DEFAULTS } from './defaults.ts'
 export { DISK_STATES, type DiskState, type DiskStats, isBelowReserve } from './disk-state.ts'
 export { durationToMs, formatDurationMs } from './duration.ts'
@@ -96,14 +97,6 @@ export { shellWord } from './shell-word.ts'
 export { sleep } from './sleep.ts'
 export { weightOf, weightProblem } from './store-weight.ts'
 export { CLOCK_RATE_RATIO_MAX, SuspendAwareClock } from './suspend-aware-clock.ts'
-export {
-  type DecodedText,
-  type DecodeError,
-  decodeTextFile,
-  TEXT_HEAD_BYTES,
-  type TextForm,
-  textFormOf,
-  utf8Error,
-} from './text-file.ts'
+export { decodeTextFile, type TextForm, textFormOf } from './text-file.ts'
 export { parseTraceParent } from './trace-parent.ts'
 export { type SpanName, type SpanRecord, silentTracer, type TraceContext, type Tracer } from './tracing.ts'

@@ -27,7 +27,7 @@ export function loadConfig(options: LoadOptions): LoadResult {
   if (text !== undefined) return merge([readFileLayer(text, file ?? 'the text'), ...others])
   if (file === undefined) return merge(others)
   const read = readTextFile(file)
-  if (!read.ok) return { ok: false, errors: [`${file}${read.line === undefined ? '' : `:${read.line}`}: ${read.why}`] }
+  if (!read.ok) return { ok: false, errors: [`${file}: ${read.why}`] }
   const layer = readFileLayer(read.text, file)
   if (!isEmptyLayer(layer)) return merge([layer, ...others])
   // The file may have been truncated by a full disk. A store would then start with a default id and directory.

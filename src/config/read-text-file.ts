@@ -4,8 +4,8 @@ import { decodeTextFile, fileFailure } from '../base/index.ts'
 
 export type ReadText =
   | { readonly ok: true; readonly text: string }
-  /** `why` is printed after the file name. `line` is set for decoding errors. */
-  | { readonly ok: false; readonly why: string; readonly line?: number }
+  /** `why` is printed after the file name. */
+  | { readonly ok: false; readonly why: string }
 
 export function readTextFile(file: string): ReadText {
   let bytes: Uint8Array
@@ -16,7 +16,5 @@ export function readTextFile(file: string): ReadText {
     return { ok: false, why: `cannot be read: ${fileFailure(error)}` }
   }
   const decoded = decodeTextFile(bytes)
-  if (decoded.ok) return decoded
-  const { line, reason } = decoded
-  return { ok: false, why: `line ${line} ${reason}; save the file as UTF-8`, line }
+  return decoded.ok ? decoded : { ok: false, why: `${decoded.reason}; save the file as UTF-8` }
 }

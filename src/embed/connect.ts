@@ -92,5 +92,5 @@ function toHttpsTls(urls: readonly string[], tls: ConnectTls): ClientTls {
 function readPem(name: string, file: string): string {
   const read = readTextFile(file)
   if (read.ok) return read.text
-  throw invalidArgument(`tls.${name}File${read.line === undefined ? ' ' : ': '}${read.why}`)
+  throw invalidArgument(`tls.${name}File ${read.why}`)
 }

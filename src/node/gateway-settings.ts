@@ -137,5 +137,5 @@ function loadGatewayTls({ gateway }: Config): GatewayTls | undefined {
 function read(setting: string, file: string): string {
   const read = readTextFile(file)
   if (read.ok) return read.text
-  throw new Error(`${setting} ${file}${read.line === undefined ? ' ' : ': '}${read.why}`)
+  throw new Error(`${setting} ${file} ${read.why}`)
 }

@@ -25,26 +25,13 @@ test('detects the file encoding', () => {
   for (const [form, text] of Object.entries(forms)) assert.deepEqual(configOf({ text }), expected, form)
 })
 
-test('rejects invalid text with its line number', () => {
-  const cases: readonly (readonly [text: Uint8Array, error: string])[] = [
-    [
-      Buffer.from(TEXT, 'latin1'),
-      'flotilla.yaml:3: line 3 is not UTF-8: it has the byte 0xfc, which is "ü" in Windows-1252; save the file as UTF-8',
-    ],
-    [
-      Buffer.concat([Buffer.from('# \ufffd is no mistake\r'), Buffer.from([0x23, 0x81])]),
-      'flotilla.yaml:2: line 2 is not UTF-8: it has the byte 0x81; save the file as UTF-8',
-    ],
-    [
-      Buffer.concat([utf16(`\ufeff${TEXT}`, false), Buffer.from([0x00, 0xd8, 0x41, 0x00])]),
-      'flotilla.yaml:6: line 6 is not UTF-16, although the file starts as UTF-16; save the file as UTF-8',
-    ],
-    [
-      Buffer.from([0x1f, 0x8b, 0x08, 0x00]),
-      'flotilla.yaml:1: line 1 is not text: the file is compressed by gzip; save the file as UTF-8',
-    ],
-  ]
-  for (const [text, error] of cases) assert.deepEqual(errorsOf({ text }), [error])
+test('rejects invalid text', () => {
+  for (const text of [
+    Buffer.from(TEXT, 'latin1'),
+    Buffer.concat([utf16(`\ufeff${TEXT}`, false), Buffer.from([0x00, 0xd8, 0x41, 0x00])]),
+    Buffer.from([0x1f, 0x8b, 0x08, 0x00]),
+  ])
+    assert.deepEqual(errorsOf({ text }), ['flotilla.yaml: is not UTF-8 or UTF-16; save the file as UTF-8'])
 })
 
 test('rejects an environment variable that is not UTF-8', () => {

@@ -1,5 +1,6 @@
 /** Renders results in the formats of `-o`. */
 import Table from 'cli-table3'
+import { type CsvValue, csvRow } from '../../src/base/index.ts'
 
 export const FORMATS = ['table', 'json', 'csv', 'ndjson', 'raw'] as const
 export type Format = (typeof FORMATS)[number]
@@ -9,7 +10,7 @@ export interface Column<Item> {
   readonly name: string
   /** The table header. Defaults to `name`. */
   readonly title?: string
-  readonly value: (item: Item) => string | number | boolean | null | undefined
+  readonly value: (item: Item) => CsvValue
   /** Formats the cell for tables. Defaults to `value`. */
   readonly show?: (item: Item) => string
   readonly align?: 'right'
@@ -63,26 +64,16 @@ function trimLines(text: string): string {
     .join('\n')
 }
 
-function plainText(value: string | number | boolean | null | undefined): string {
+function plainText(value: CsvValue): string {
   return value === null || value === undefined ? '-' : String(value)
 }
 
 export function csvHeader<Item>(columns: readonly Column<Item>[]): string {
-  return columns.map((column) => csvField(column.name)).join(',')
+  return csvRow(columns.map((column) => column.name))
 }
 
 export function csvLine<Item>(item: Item, columns: readonly Column<Item>[]): string {
-  return columns.map((column) => csvField(column.value(item))).join(',')
-}
-
-/** Matches text that a spreadsheet would evaluate, including after leading whitespace and in full-width forms. */
-const FORMULA = /^\s*[=+\-@|%＝＋－＠]|^[\t\r\n]/
-
-/** Quotes per RFC 4180. Prefixes formulas with an apostrophe against CSV injection (OWASP); JSON output is exact. */
-function csvField(value: string | number | boolean | null | undefined): string {
-  const isFormula = typeof value === 'string' && FORMULA.test(value)
-  const text = value === null || value === undefined ? '' : isFormula ? `'${value}` : String(value)
-  return isFormula || /[",\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text
+  return csvRow(columns.map((column) => column.value(item)))
 }
 
 export function formatJson(document: unknown): string {

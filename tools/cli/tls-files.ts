@@ -40,5 +40,5 @@ export function readClientFile(flag: string, file: string): string {
   }
   const decoded = decodeTextFile(bytes)
   if (decoded.ok) return decoded.text
-  throw new UsageError(`${named}: line ${decoded.line} ${decoded.reason}`)
+  throw new UsageError(`${named} ${decoded.reason}`)
 }

@@ -55,5 +55,5 @@ export function addExecute(parent: Command, registry: Registry): void {
 function decodeInput(bytes: Uint8Array): string {
   const decoded = decodeTextFile(bytes)
   if (decoded.ok) return decoded.text
-  throw new UsageError(`standard input: ${decoded.reason}`)
+  throw new UsageError(`standard input ${decoded.reason}`)
 }

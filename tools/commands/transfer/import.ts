@@ -8,7 +8,7 @@ import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import type { Command } from 'commander'
 import type { Key } from '../../../shard-map/index.ts'
-import { fileFailureCode } from '../../../src/base/index.ts'
+import { fileFailureCode, textFormOf } from '../../../src/base/index.ts'
 import {
   CliError,
   type Column,
@@ -31,14 +31,7 @@ import { type Exporter, entriesOf, exporterOf } from '../../transfer/import/json
 import { KeySample } from '../../transfer/import/key-sample.ts'
 import { putOfLine } from '../../transfer/import/line.ts'
 import { batchesOf } from '../../transfer/import/line-batches.ts'
-import {
-  beginStream,
-  formOf,
-  headOfFile,
-  InvalidLineError,
-  type Line,
-  linesOf,
-} from '../../transfer/import/line-file.ts'
+import { beginStream, headOfFile, InvalidLineError, type Line, linesOf } from '../../transfer/import/line-file.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 
 /** Number of keys validated between progress updates. */
@@ -163,7 +156,7 @@ async function importStream(session: Session, options: ImportOptions): Promise<I
     if (!(error instanceof InvalidLineError)) throw error
     if (exporter) throw entryError(error, 'earlier entries may have been imported')
     const rest = error.number > 1 ? '; all preceding lines were imported' : ''
-    throw lineError(error, rest, 'FILE', [
+    throw lineError(error, rest, [
       `tail -n +${error.number} FILE | ${importCommand('-', options.ifAbsent)}    resume after fixing the line`,
     ])
   }
@@ -246,7 +239,7 @@ async function importFile(session: Session, file: string, options: ImportOptions
   try {
     const head = await headOfFile(file)
     rejectDatabaseFile(head)
-    const form = formOf(head)
+    const form = textFormOf(head)
     exporter = exporterOf(head, form)
     const start = { offset: form.markBytes, lines: 0 }
     const read = ({ offset, lines } = saved ?? start): AsyncGenerator<Line> =>
@@ -263,9 +256,7 @@ async function importFile(session: Session, file: string, options: ImportOptions
     return await putLines(session, source, options)
   } catch (error) {
     if (error instanceof InvalidLineError)
-      throw exporter
-        ? entryError(error, 'nothing was stored')
-        : lineError(error, '; nothing was stored', shellWord(file), [])
+      throw exporter ? entryError(error, 'nothing was stored') : lineError(error, '; nothing was stored', [])
     if (error instanceof CliError || fileFailureCode(error) === undefined) throw error
     throw fileError('read', file, error)
   }
@@ -369,10 +360,8 @@ function sourceName(file: string): string {
 }
 
 /** `rest` describes what happened to the other lines. */
-function lineError(fault: InvalidLineError, rest: string, file: string, next: readonly string[]): CliError {
-  const hint = fault.isEncoding
-    ? `iconv -f WINDOWS-1252 -t UTF-8 ${file} > NEW_FILE    if the file is in Windows-1252`
-    : 'flotilla export | head -1                show the expected format'
+function lineError(fault: InvalidLineError, rest: string, next: readonly string[]): CliError {
+  const hint = 'flotilla export | head -1                show the expected format'
   return new CliError(EXIT.usage, 'INVALID_ARGUMENT', `line ${fault.number} ${fault.message}${rest}`, [hint, ...next])
 }
 

@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer'
 import { type FileHandle, open } from 'node:fs/promises'
 import { TextDecoder } from 'node:util'
-import { TEXT_HEAD_BYTES, type TextForm, textFormOf, utf8Error } from '../../../src/base/index.ts'
+import { type TextForm, textFormOf } from '../../../src/base/index.ts'
 
 export interface Line {
   readonly text: string
@@ -15,14 +15,11 @@ export interface Line {
 export class InvalidLineError extends Error {
   override readonly name = 'InvalidLineError'
   readonly number: number
-  /** True if the line may be text in another encoding. A zero byte indicates binary data instead. */
-  readonly isEncoding: boolean
 
   /** `why` must complete a sentence that starts with "line N". */
-  constructor(number: number, why: string, isEncoding = false) {
+  constructor(number: number, why: string) {
     super(why)
     this.number = number
-    this.isEncoding = isEncoding
   }
 }
 
@@ -36,18 +33,11 @@ export interface ReadPosition {
 }
 
 /** Enough to detect the encoding and the format, also of an export of etcd that is indented and in UTF-16. */
-const HEAD_BYTES = Math.max(1024, TEXT_HEAD_BYTES)
+const HEAD_BYTES = 1024
 const NEWLINE = 0x0a
 const BLOCK_BYTES = 64 * 1024
 /** A maximum-size value takes 12 MiB when fully escaped and encoded as UTF-16. */
 export const LINE_BYTES_MAX = 16 * 1024 * 1024
-
-/** Detects the encoding from the first bytes. Throws InvalidLineError if they are not text. */
-export function formOf(head: Uint8Array): TextForm {
-  const form = textFormOf(head)
-  if ('ok' in form) throw new InvalidLineError(form.line, form.reason)
-  return form
-}
 
 /** Returns the first bytes of a file. Rejects with a system error. */
 export async function headOfFile(path: string): Promise<Buffer> {
@@ -71,7 +61,7 @@ export async function beginStream(
     if (next.done === true) break
     head = Buffer.concat([head, next.value])
   }
-  const form = formOf(head)
+  const form = textFormOf(head)
   async function* all(): AsyncGenerator<Buffer> {
     yield head.subarray(form.markBytes)
     yield* { [Symbol.asyncIterator]: () => iterator }
@@ -111,7 +101,7 @@ async function* linesOfUtf8(chunks: AsyncIterable<Buffer>, offset: number, numbe
 }
 
 function utf8Text(bytes: Buffer, number: number): string {
-  if (!isUtf8(bytes)) throw new InvalidLineError(number, utf8Error(bytes).reason, !bytes.includes(0))
+  if (!isUtf8(bytes)) throw new InvalidLineError(number, 'is not UTF-8')
   return bytes.toString('utf8')
 }
 

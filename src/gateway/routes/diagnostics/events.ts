@@ -1,7 +1,6 @@
 /** `GET /events`: cluster events as JSON or CSV, newest first, or as a live stream. */
 import { z } from 'zod'
-import { LIMITS, type LogLevel } from '../../../base/index.ts'
-import { type CsvValue, csvText } from '../../encoding/csv.ts'
+import { type CsvValue, csvText, LIMITS, type LogLevel } from '../../../base/index.ts'
 import { invalidArgument, rejection } from '../../failures.ts'
 import { type StreamMessage, streamMessages } from '../../http/event-stream.ts'
 import type { Exchange } from '../../http/exchange.ts'

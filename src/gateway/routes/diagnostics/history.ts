@@ -3,9 +3,8 @@
  * changes on the same time axis.
  */
 import { z } from 'zod'
-import { FIGURE_NAMES, FIGURES, type FigureName } from '../../../base/index.ts'
+import { type CsvValue, csvText, FIGURE_NAMES, FIGURES, type FigureName } from '../../../base/index.ts'
 import type { HistoryDocument } from '../../documents/index.ts'
-import { type CsvValue, csvText } from '../../encoding/csv.ts'
 import { invalidArgument } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { operating } from '../../openapi/admin-definitions.ts'

@@ -1,6 +1,6 @@
 /** `GET /rpc-log` and `/rpc-log/stats`: this store's outgoing RPCs and their outcomes. */
 
-import { type CsvValue, csvText } from '../../encoding/csv.ts'
+import { type CsvValue, csvText } from '../../../base/index.ts'
 import { invalidArgument, rejection } from '../../failures.ts'
 import { type StreamMessage, streamMessages } from '../../http/event-stream.ts'
 import type { Exchange } from '../../http/exchange.ts'

@@ -1,8 +1,8 @@
 /** `GET /admin/slow`: slow data requests from all stores, each with a latency breakdown and a summary. */
 
 import { z } from 'zod'
+import { type CsvValue, csvText } from '../../../base/index.ts'
 import type { SlowRequestDocument } from '../../documents/index.ts'
-import { type CsvValue, csvText } from '../../encoding/csv.ts'
 import type { SlowParts } from '../../http/slow-request.ts'
 import { operating } from '../../openapi/admin-definitions.ts'
 import type { Handler, RouteDefinition } from '../../openapi/route-definition.ts'

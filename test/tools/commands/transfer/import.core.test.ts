@@ -79,19 +79,16 @@ test('invalid UTF-8 is reported with its line number, and nothing is stored', as
   const file = saved(Buffer.from(`${MANY.join('\n')}\n`, 'latin1'))
   const ran = await flotilla(['import', file])
   assert.deepEqual([ran.exitCode, ran.stdout, gateway.asked.length], [2, '', 0])
-  assert.match(
-    ran.stderr,
-    /^error: INVALID_ARGUMENT: line 1 .*0xe4.*"ä".*\n {2}try: iconv -f WINDOWS-1252 -t UTF-8 \S+all\.ndjson > /,
-  )
+  assert.match(ran.stderr, /^error: INVALID_ARGUMENT: line 1 is not UTF-8/)
   const late = [
     ...MANY.slice(0, 1200).map((line) => Buffer.from(`${line}\n`)),
     Buffer.from('{"key":"x","value":"\xeb"}\n', 'latin1'),
   ]
-  assert.match((await flotilla(['import', saved(Buffer.concat(late))])).stderr, /: line 1201 is not UTF-8: /)
+  assert.match((await flotilla(['import', saved(Buffer.concat(late))])).stderr, /: line 1201 is not UTF-8/)
   assert.equal(gateway.asked.length, 0)
 })
 
-test('the data file of another database is referred to migrate, and no binary file to iconv', async () => {
+test('the data file of another database is referred to migrate', async () => {
   for (const [head, command] of [
     ['REDIS0010\xfa\tredis-ver', 'migrate redis'],
     ['VALKEY080\xfa\nvalkey-ver', 'migrate redis'],
