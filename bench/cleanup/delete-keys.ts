@@ -5,7 +5,7 @@
  * 2. Its value has a valid checksum and contains the same number.
  * 3. It has not been written since that value was read.
  *
- * No record of a run is needed, so this also finds the keys of interrupted runs and of earlier releases. Only the ranges
+ * No record of a run is needed, so this also finds the keys of interrupted runs. Only the ranges
  * that can hold such keys are listed, and only the values of keys that meet the first condition are read.
  */
 import { isValueOfKey, type KeyLayout, type KeyRange, keyNumberOf, keyRanges } from '../load/index.ts'

@@ -1,6 +1,6 @@
 /**
  * Maps key numbers to keys. These need no escaping in URLs, JSON or JetStream KV, so all targets store identical keys.
- * `bench clean` recognises the keys of earlier releases by this mapping, so it must not change.
+ * `bench clean` recognises the keys of earlier runs by this mapping, so it must not change.
  */
 import { assert } from '../../src/base/index.ts'
 

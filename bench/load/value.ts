@@ -1,6 +1,6 @@
 /**
  * Self-describing values, which expose torn, misplaced and stale reads. `bench clean` recognises the values of
- * earlier releases by this layout, so it must not change.
+ * earlier runs by this layout, so it must not change.
  *
  * | offset | size | meaning                                            |
  * |--------|------|----------------------------------------------------|

@@ -45,7 +45,7 @@ export function encodeRecords(records: Uint8Array, encoding: ChunkEncoding): Enc
   return { bytes, checksum: crc32(bytes) }
 }
 
-/** The range checksum of the records with a TTL, in a `checksum` chunk. Stores before 0.5.0 send no bytes. */
+/** The range checksum of the records with a TTL, in a `checksum` chunk. Undefined if the chunk is malformed. */
 export function ttlChecksumOf({ bytes }: Pick<EncodedChunk, 'bytes'>): number | undefined {
   return bytes.length === TTL_CHECKSUM_BYTES ? new DataView(bytes.buffer, bytes.byteOffset).getFloat64(0) : undefined
 }

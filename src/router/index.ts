@@ -43,4 +43,3 @@ export type {
   WriteResponse,
 } from './types.ts'
 export { tokenCoverage, tokenReaches, tokenRevision } from './watch/compare-tokens.ts'
-export { OVERSIZED_TOKEN } from './watch/watch-token.ts'

@@ -10,9 +10,9 @@ import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { importFile, startCluster } from './bulk-steps.ts'
 
 test('backup and restore work through old and new gateways of a mixed cluster', {
-  skip: reasonToSkip(RELEASES['0.2.0']),
+  skip: reasonToSkip(RELEASES['0.7.0']),
 }, async (t) => {
-  const build = new EarlierBuild(RELEASES['0.2.0'])
+  const build = new EarlierBuild(RELEASES['0.7.0'])
   const { cluster, url, flotilla } = await startCluster(t, {
     commandOf: (store, file) => (store === 's1' ? undefined : build.command(file)),
   })
@@ -31,8 +31,7 @@ test('backup and restore work through old and new gateways of a mixed cluster', 
     const folder = temporaryDirectory(t)
     await (format === 'previous' ? previous('backup', folder) : flotilla(store, 'backup', folder, '--format', format))
     assert.equal((await cluster.http('s2', { method: 'DELETE', path: '/kv?start=%00' })).status, 200)
-    if (format === 'binary') await assert.rejects(previous('restore', folder), { code: 1, stderr: /format 3/ })
-    await flotilla(store, 'restore', folder)
+    await (format === 'ndjson' ? previous('restore', folder) : flotilla(store, 'restore', folder))
     assert.ok((await contents()) === expected, `${format} through ${store}`)
   }
 })

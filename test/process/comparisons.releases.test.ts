@@ -10,11 +10,10 @@ import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
 import { json } from '../../tools/dev/cluster/http.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { storeCommand } from '../../tools/dev/cluster/programs.ts'
-import { EarlierBuild, reasonToSkip } from '../support/earlier-build.ts'
+import { EarlierBuild, RELEASES, reasonToSkip } from '../support/earlier-build.ts'
 import { type ProcessCluster, withCluster } from '../support/process-cluster.ts'
 
-/** Release 0.5.0, the last without comparisons. */
-const PREVIOUS = 'a3977b1'
+const PREVIOUS = RELEASES['0.7.0']
 const SHARD = 2
 const WAIT_MS = 90_000
 
@@ -95,17 +94,11 @@ test('upgraded replicas on both engines are equal until one loses a key', {
       for (const id of ['s1', 's2']) await restartUpgraded(id)
       assert(existsSync(`${cluster.directory('s2')}/rocks`))
       await writeEveryKind(cluster, 'mixed')
-      for (const shard of [1, SHARD]) await lead(cluster, shard, 's3')
-      const { code, reason } = await send<Record<string, string>>(
-        cluster,
-        'POST',
-        `/admin/shards/${SHARD}/comparisons`,
-        {},
-      )
-      assert.deepEqual([code, reason], ['NOT_READY', 'upgrade-required'])
-      await lead(cluster, 1, 's1')
-      const mixed = await compare(cluster)
-      assert.deepEqual([mixed.state, mixed.skipped], ['incomplete', [{ store: 's3', reason: 'upgrade-required' }]])
+      for (const driver of ['s3', 's1']) {
+        await lead(cluster, 1, driver)
+        const mixed = await compare(cluster)
+        assert.deepEqual([mixed.state, mixed.skipped], ['equal', []], `with the driver on ${driver}`)
+      }
 
       await restartUpgraded('s3')
       const load = cluster.load('comparisons', { keys: await cluster.keysPerShard(2), clients: 4 })

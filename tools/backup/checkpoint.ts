@@ -34,10 +34,10 @@ export interface BackupCheckpoint {
     | undefined
 }
 
-/** Earlier formats belong to releases that name their files differently, so neither resumes the other's backups. */
+/** A checkpoint of another format names its files differently, so its backup is not resumed. */
 const FORMAT = 4
 
-/** Creates or takes over the checkpoint. Releases up to 0.5.0 see only this lease, and not that of the folder above. */
+/** Creates or takes over the checkpoint, which acquires the backup's own lease. */
 export function claimCheckpoint(backup: Storage, claimant: Claimant, checkpoint: BackupCheckpoint): Promise<Lease> {
   return Lease.acquire(backup, UNFINISHED, claimant, { ...checkpoint, format: FORMAT })
 }

@@ -17,8 +17,6 @@ const ALIVE_EVERY_MS = 1_000
 /** The first files are small, so that a small backup also discards its copied keys soon. */
 const FILE_BYTES_MIN = 8 * 1024 * 1024
 const FILE_SHARE = 1 / 16
-/** Caps the adaptive delay, because a slow page may reflect a failover instead of load. */
-const ADAPTIVE_DELAY_MS_MAX = 1_000
 
 export interface BackupInProgress {
   readonly backup: Storage
@@ -26,29 +24,11 @@ export interface BackupInProgress {
   readonly state: BackupCheckpoint
 }
 
-interface Pace {
+export interface CopyOptions {
   /** Limit on uncompressed bytes read. */
   readonly bytesPerSecond: number
-  /** Yields to other clients. Stores before 0.3.0 cannot, so the backup then pauses for as long as each page took. */
+  /** Lets the stores throttle the backup in favour of other clients. */
   readonly isAdaptive: boolean
-}
-
-/**
- * Throttles a backup to limit its effect on other clients.
- *
- * Returns the delay before the next page, given that `bytes` were read in `passedMs` and the last page took `pageMs`.
- */
-export function throttleDelayMs(
-  { bytesPerSecond, isAdaptive }: Pace,
-  bytes: number,
-  passedMs: number,
-  pageMs: number,
-): number {
-  const aheadMs = Math.max(0, (bytes * 1000) / bytesPerSecond - passedMs)
-  return isAdaptive ? Math.max(aheadMs, Math.min(pageMs, ADAPTIVE_DELAY_MS_MAX)) : aheadMs
-}
-
-export interface CopyOptions extends Pace {
   readonly format: FileFormat
   readonly concurrency: number
   /** Throws if a stop signal was received. */
@@ -111,7 +91,7 @@ export class CopyRun implements BackupInProgress {
     try {
       await client.send({ method: 'DELETE', path, isIdempotent: true })
     } catch (error) {
-      // It only saves space, and gateways before 0.7.0 lack the route. The next read reports a lost snapshot.
+      // It only saves space. The next read reports a lost snapshot.
       if (!(error instanceof CliError)) throw error
     }
   }
@@ -135,8 +115,8 @@ export class CopyRun implements BackupInProgress {
       const fraction = this.#total === undefined ? undefined : this.#keys / this.#total
       await this.progress.show({ keys: this.#keys, bytes: this.#bytes, fraction })
       options.interrupted()
-      const delayMs = throttleDelayMs(options, this.#bytes, clock.nowMs() - this.#startedMs, chunk.unpacedMs)
-      if (delayMs > 0) await sleep(session.context.clock, delayMs)
+      const aheadMs = (this.#bytes * 1000) / options.bytesPerSecond - (clock.nowMs() - this.#startedMs)
+      if (aheadMs > 0) await sleep(clock, aheadMs)
     }
   }
 }

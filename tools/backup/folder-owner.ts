@@ -41,17 +41,16 @@ export class FolderOwner {
     return !this.#accepts(ownerOf(await claimsIn(this.#repository), ids), name)
   }
 
-  /** Returns the name to record, or throws like `verify`. An older gateway reports none, which preserves the owner's. */
-  admit(owner: string | undefined, name: string | undefined): string | undefined {
-    if (owner === undefined || name === undefined) return name ?? owner
-    if (this.#accepts(owner, name)) return name
+  /** Returns the name to record, or throws like `verify`. */
+  admit(owner: string | undefined, name: string): string {
+    if (owner === undefined || this.#accepts(owner, name)) return name
     const message = `${this.#repository.location} holds the backups of cluster ${owner}, but this cluster is named ${name}`
     const adopt = `repeat the command once with --adopt ${shellWord(owner)}`
     const hint = `if this cluster is a copy, give it its own location. If it was renamed, or if it is the original and its copy ${owner} has written here, ${adopt}`
     throw new CliError(EXIT.precondition, 'PRECONDITION_FAILED', printable(message), [], printable(hint))
   }
 
-  #accepts(owner: string | undefined, name: string | undefined): boolean {
+  #accepts(owner: string | undefined, name: string): boolean {
     return matchesName(owner, name) || owner === this.#adopted
   }
 }

@@ -49,16 +49,16 @@ async function inspect(
 }
 
 /**
- * Orders backups, given in name order, without trusting the clock. Those of releases before 0.4.0 have no sequence
- * number. They come first, unless their revisions show a different order.
+ * Orders backups, given in name order, without trusting the clock. Those without a sequence number come first,
+ * unless their revisions show a different order.
  */
 function inSequence(backups: readonly Complete[]): Complete[] {
   const ordered = backups
     .filter(({ manifest }) => manifest.sequence !== undefined)
     .sort((one, other) => (one.manifest.sequence ?? 0) - (other.manifest.sequence ?? 0))
-  for (const legacy of backups.filter(({ manifest }) => manifest.sequence === undefined).reverse()) {
-    const before = ordered.findLastIndex(({ manifest }) => compareRevisions(manifest, legacy.manifest) < 0)
-    ordered.splice(before + 1, 0, legacy)
+  for (const unnumbered of backups.filter(({ manifest }) => manifest.sequence === undefined).reverse()) {
+    const before = ordered.findLastIndex(({ manifest }) => compareRevisions(manifest, unnumbered.manifest) < 0)
+    ordered.splice(before + 1, 0, unnumbered)
   }
   return ordered
 }

@@ -9,7 +9,7 @@ import { isUserKey, keyFromBase64 } from '../transfer/keys.ts'
 import { CorruptBackup, readMetadata, writeMetadata } from './metadata-file.ts'
 import type { Storage } from './storage/storage.ts'
 
-/** The newest format. A backup has the lowest format that describes it, so that older releases can restore it. */
+/** The newest format. A backup has the lowest format that describes it. */
 const FORMAT = 3
 const EXTENSIONS: Readonly<Record<FileFormat, string>> = { ndjson: '.ndjson.gz', binary: '.chunks' }
 export const MANIFEST = 'manifest.json'
@@ -22,7 +22,7 @@ export interface BackupFile {
   /** Relative to the backup. In an object store, the base of an incremental backup is in `../OTHER/`. */
   readonly name: string
   readonly bytes: number
-  /** The approximate size of the records before compression. Absent before 0.3.0. */
+  /** The approximate size of the records before compression. */
   readonly rawBytes?: number
   /** Hex digest of the compressed file. */
   readonly sha256: string
@@ -35,15 +35,15 @@ export interface BackupFile {
 export interface Manifest {
   /** The release that wrote the backup. */
   readonly version: string
-  /** Orders the backups of a folder. Absent before 0.4.0. */
+  /** Orders the backups of a folder. `folders.ts` orders those without one. */
   readonly sequence?: number
   /** Approximate snapshot time, in ISO 8601. */
   readonly takenAt: string
   /** The cluster's highest revision at the snapshot. */
   readonly revision: number
-  /** The ids of the cluster (see `identifyCluster`). Absent or empty if the tool or the cluster is older than 0.3.0. */
+  /** The ids of the cluster (see `identifyCluster`). Absent or empty if they are unknown. */
   readonly cluster?: readonly string[]
-  /** See `folder-owner.ts`. Absent before 0.7.0. */
+  /** See `folder-owner.ts`. */
   readonly clusterName?: string | undefined
   readonly keys: number
   readonly files: readonly BackupFile[]

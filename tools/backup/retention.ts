@@ -6,7 +6,7 @@
 import { CliError, EXIT } from '../cli/index.ts'
 import { sharesId } from '../transfer/identity.ts'
 import { type Backups, backupsIn, type Complete, removeBackup } from './folders.ts'
-import { isEmptyBackup, type Manifest } from './manifest.ts'
+import { isEmptyBackup } from './manifest.ts'
 import type { Storage } from './storage/storage.ts'
 
 export interface Pruned {
@@ -38,7 +38,7 @@ export function planRetention(
   const foreign = unreadable.map(({ backup }) => backup.location)
   const ids = new Set(newest.manifest.cluster)
   for (const older of earlier.reverse()) {
-    if (!isSameCluster(older.manifest, [...ids], newest.manifest.revision)) foreign.push(older.backup.location)
+    if (!sharesId(older.manifest.cluster ?? [], [...ids])) foreign.push(older.backup.location)
     else {
       own.push(older)
       // Stores are replaced over time, so each backup links the cluster to earlier ids.
@@ -51,9 +51,4 @@ export function planRetention(
   const needed = new Set(retainedFiles.map(({ name }) => /^\.\.\/([^/]+)/.exec(name)?.[1]))
   // Newest first, so that an interruption leaves no incremental backup without its base.
   return { removable: [...expired].filter(({ backup }) => !needed.has(backup.name)), foreign }
-}
-
-function isSameCluster({ cluster = [], revision }: Manifest, ids: readonly string[], newestRevision: number): boolean {
-  // A cluster before 0.3.0 reports no ids, but a new cluster's revisions start again from zero.
-  return ids.length === 0 ? cluster.length === 0 && revision <= newestRevision : sharesId(cluster, ids)
 }

@@ -1,17 +1,43 @@
 /**
- * Takes one backup. All data must come from a single snapshot, so the backup starts over if the snapshot is lost. A
- * killed backup resumes from its checkpoint if the snapshot still exists. A failed backup is deleted at once if it
- * cannot be resumed or has filled its volume, which may be a store's own.
+ * Takes one backup: a copy of one read snapshot, made beside the running cluster by a process that may be killed, stall,
+ * or overlap with another. The repository is a directory or a bucket. docs/internals/backup-format.md has its layout.
+ *
+ * Life cycle (`take-backup.ts` performs the first and last steps):
+ * 1. Check that the cluster owns the repository (`folder-owner.ts`), and acquire the repository's lease.
+ * 2. Resume the newest unfinished backup if its snapshot is still readable, and delete the other unfinished ones.
+ *    Otherwise open a snapshot, and create a folder with a checkpoint.
+ * 3. Copy the snapshot (`copy-snapshot.ts`). After each file, save the checkpoint, and then let the stores discard the
+ *    copied keys.
+ * 4. Write the manifest, which completes the backup. Check that its files exist, and delete the checkpoint.
+ * 5. Prune (`retention.ts`), and release the repository's lease.
+ *
+ * There are two leases (`lease.ts`):
+ * - The repository's, `backup-lease.json`, is held from step 1 to step 5. It serialises the decisions that span backups:
+ *   the next sequence number, what to resume, the base of an incremental backup, and pruning. For the bases of a
+ *   continuous backup, the log's `writer.json` takes its place.
+ * - The backup's own, `TIME/unfinished.json`, is held from step 2 to step 4, and is also the checkpoint. It protects that
+ *   folder's files and its snapshot: no process resumes or deletes a backup that has a live writer. The holder is stored
+ *   with the progress, so a takeover also stops the previous writer's checkpoints.
+ *
+ * Invariants:
+ * - All records of a backup come from one snapshot.
+ * - A backup is complete exactly if it has a manifest. A manifest that lists a missing file is withdrawn.
+ * - The stores discard only keys that a durable checkpoint lists.
+ * - A stalled writer can outlive both leases, so no complete backup depends on them. Pruning deletes only lower sequence
+ *   numbers, and nothing while a checkpoint exists.
+ *
+ * Failures: if the snapshot is lost, the backup starts over, because a second snapshot would mix two points in time. If
+ * the base is unusable, it starts over as a full backup. A failed backup stays for the next run to resume, unless that
+ * is impossible or it has filled its volume, which may be a store's own.
  */
 
 import { type Clock, sleep } from '../../src/base/index.ts'
 import type { SnapshotDocument } from '../../src/gateway/documents/index.ts'
 import { CliError, EXIT, type Session, write } from '../cli/index.ts'
-import { withRetries } from '../cli/retry.ts'
 import { estimateBytes } from '../cli/shard-ranges.ts'
 import { programVersion } from '../commands/version.ts'
-import { clusterIds, isReplaced } from '../transfer/identity.ts'
-import { closeSnapshot, isSnapshotLost, takeSnapshot } from '../transfer/snapshot.ts'
+import { clusterIdsWithRetries, isReplaced } from '../transfer/identity.ts'
+import { closeSnapshot, isSnapshotLost, takeBackupSnapshot } from '../transfer/snapshot.ts'
 import { type Base, chooseBase, shareBase, UnusableBase } from './base.ts'
 import { type BackupCheckpoint, claimCheckpoint, readCheckpoint, writeCheckpoint } from './checkpoint.ts'
 import type { BackupInProgress, CopyOptions } from './copy-run.ts'
@@ -128,7 +154,7 @@ export async function writeBackup(session: Session, options: BackupOptions, scop
 }
 
 async function ownBase(session: Session, { folder, format }: BackupOptions): Promise<Base | undefined> {
-  return await chooseBase(folder, format, await withRetries(session, (untilMs) => clusterIds(session, untilMs)))
+  return await chooseBase(folder, format, await clusterIdsWithRetries(session))
 }
 
 /** Deletes the failed backup unless it is worth resuming, and returns the error to report. */
@@ -162,7 +188,7 @@ function isSnapshotUnreadable(error: unknown): boolean {
 
 async function canTakeSnapshot(session: Session): Promise<boolean> {
   try {
-    await closeSnapshot(session, await newSnapshot(session))
+    await closeSnapshot(session, await takeBackupSnapshot(session))
     return true
   } catch (error) {
     if (!(error instanceof CliError)) throw error
@@ -212,7 +238,7 @@ async function findResumable(
 async function canResume(session: Session, state: BackupCheckpoint, options: BackupOptions): Promise<boolean> {
   if (options.isFresh === true || state.fileFormat !== options.format) return false
   if (state.incremental !== undefined && !options.isIncremental) return false
-  const ids = await withRetries(session, (untilMs) => clusterIds(session, untilMs))
+  const ids = await clusterIdsWithRetries(session)
   if (isReplaced({ ids: state.cluster }, { ids })) return false
   try {
     await keepSnapshot(session, state, { attemptsMax: 1 })
@@ -223,13 +249,6 @@ async function canResume(session: Session, state: BackupCheckpoint, options: Bac
   }
 }
 
-async function newSnapshot(session: Session): Promise<SnapshotDocument> {
-  const snapshot = await takeSnapshot(session, new Uint8Array(0), 'backup')
-  if (snapshot !== undefined) return snapshot
-  const message = 'snapshots are unavailable until all stores have been upgraded'
-  throw new CliError(EXIT.unavailable, 'NOT_READY', message, ['flotilla store ls'])
-}
-
 async function begin(
   session: Session,
   { folder, format, owner }: BackupOptions,
@@ -237,7 +256,7 @@ async function begin(
   base: Base | undefined,
 ): Promise<BackupInProgress> {
   const sequence = await nextSequence(folder)
-  const snapshot = await newSnapshot(session)
+  const snapshot = await takeBackupSnapshot(session)
   const nowMs = session.context.clock.wallMs()
   let backup: Storage | undefined
   try {

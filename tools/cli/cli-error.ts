@@ -137,7 +137,7 @@ function nextOf({ code, outcome }: Problem, path: string): string[] {
     case 'STORE_NOT_FOUND':
       return ['flotilla store ls']
     case 'ROUTE_NOT_FOUND':
-      return ['flotilla store ls    check for stores that are too old for this command']
+      return ["flotilla store ls    compare the stores' releases with flotilla version"]
     case 'PRECONDITION_FAILED':
       return [path.startsWith('/admin/tokens') ? 'flotilla token ls' : 'flotilla get KEY -o json']
     case 'UNAUTHENTICATED':

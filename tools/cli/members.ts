@@ -1,7 +1,7 @@
 /** Lists the stores' gateways, for commands that contact every store. */
 import { CliError, parseResponse, type Session } from './index.ts'
 
-export interface Member {
+interface Member {
   readonly store: string
   /** The URL of its gateway. Undefined for an embedded store without a port, unless `--endpoint` lists it. */
   readonly endpoint: string | undefined
@@ -34,8 +34,4 @@ async function identifyEndpoints(session: Session): Promise<ReadonlyMap<string |
     }
   }
   return endpoints
-}
-
-export function unreachableMember(store: string): string {
-  return `${store} was not checked, because it has no address; add the URL of its mounted gateway to --endpoint`
 }

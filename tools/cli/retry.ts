@@ -35,6 +35,7 @@ export async function withRetries<Result>(
       return await work(untilMs)
     } catch (error) {
       if (!(error instanceof CliError) || attempt === attemptsMax || LASTING_CODES.includes(error.code)) throw error
+      if (error.reason === 'upgrade-required') throw error
       if (error.exitCode !== EXIT.unavailable && error.exitCode !== EXIT.unknownOutcome) throw error
       if (untilMs !== undefined && context.clock.nowMs() + pauseMs(attempt) >= untilMs) throw error
       failed(error)

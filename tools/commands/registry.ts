@@ -1,6 +1,7 @@
 /** The state and helpers that commands use to register themselves, open a session and set the exit code. */
 import type { Command } from 'commander'
 import { type Context, type Format, Session } from '../cli/index.ts'
+import { explainFailure } from '../cli/release.ts'
 
 export interface Registry {
   readonly context: Context
@@ -22,6 +23,8 @@ export async function withSession(
   const session = new Session(command, registry.context, pipeFormat)
   try {
     await work(session)
+  } catch (error) {
+    throw await explainFailure(session, error)
   } finally {
     session.close()
   }

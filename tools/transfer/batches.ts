@@ -30,29 +30,11 @@ export function writeAbsent<Item extends Write>(session: Session, writes: readon
 export async function writeOnce(session: Session, puts: readonly Put[], ifAbsent: boolean): Promise<Put[]> {
   const batch = ifAbsent ? puts.map((put): Put => ({ ...put, condition: { kind: 'absent' } })) : puts
   const idempotencyKey = randomUUID()
-  let isAlwaysRejected = true
-  const send = async (options: DataOptions): Promise<Put[]> => {
-    const results = await sendBatch(session, batch, options).catch((error: unknown) => {
-      isAlwaysRejected &&= mayRejectIdempotencyKey(error)
-      throw error
-    })
-    isAlwaysRejected = false
+  return await withRetries(session, async (untilMs) => {
+    const results = await sendBatch(session, batch, { untilMs, idempotencyKey })
     throwFirstFailure(results)
     return puts.filter((_, index) => results[index]?.ok === false)
-  }
-  try {
-    return await withRetries(session, (untilMs) => send({ untilMs, idempotencyKey }))
-  } catch (error) {
-    if (!isAlwaysRejected) throw error
-    // No attempt had an effect. Without a key, only one more is safe.
-    return await send({})
-  }
-}
-
-/** A cluster with a store of release 0.1 rejects idempotency keys with one of these codes. */
-function mayRejectIdempotencyKey(error: unknown): boolean {
-  if (!(error instanceof CliError) || error.exitCode === EXIT.unknownOutcome) return false
-  return error.code === 'INVALID_ARGUMENT' || error.code === 'NOT_READY'
+  })
 }
 
 /** Returns the writes whose condition failed. */

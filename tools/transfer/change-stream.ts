@@ -59,9 +59,3 @@ export class ChangeStream {
     return body
   }
 }
-
-/** Whether a gateway or store predates the change stream, or the cluster has yet to adopt its format. */
-export function lacksChangeStream(error: unknown): boolean {
-  if (!(error instanceof CliError)) return false
-  return error.code === 'ROUTE_NOT_FOUND' || error.reason === 'upgrade-required' || error.reason === 'format-pending'
-}

@@ -3,12 +3,10 @@ import { randomUUID } from 'node:crypto'
 import type { Key } from '../../shard-map/index.ts'
 import type { BulkResult } from '../../src/client/index.ts'
 import type { KeySpan } from '../../src/protocol/index.ts'
-import { OVERSIZED_TOKEN } from '../../src/router/index.ts'
-import { CliError, callData, EXIT, type Session, streamEvents } from '../cli/index.ts'
+import { CliError, callData, type Session } from '../cli/index.ts'
 import { asTransient, withRetries } from '../cli/retry.ts'
 import { sendBatch, throwFirstFailure, type Write } from './batches.ts'
-import { ChangeStream, lacksChangeStream } from './change-stream.ts'
-import { boundsOf } from './keys.ts'
+import { ChangeStream } from './change-stream.ts'
 import type { TargetEntry } from './plan.ts'
 import { type ScanPage, scanPages } from './scan.ts'
 
@@ -58,7 +56,7 @@ export class ClusterConnection {
   async retry<Result>(work: () => Promise<Result>): Promise<Result> {
     const attempt = (): Promise<Result> =>
       work().catch((error: unknown) => {
-        throw error instanceof CliError ? asTransient(explainOldGateway(error, this)) : error
+        throw error instanceof CliError ? asTransient(error) : error
       })
     const { context } = this.session
     const chosenTimeoutMs = Number.isFinite(this.#attemptsMax) ? this.session.chosenTimeoutMs : undefined
@@ -108,44 +106,12 @@ export class ClusterConnection {
   }
 
   /** Returns a resume token that covers every write acknowledged before this call. Does not retry. */
-  async position(span: KeySpan, connection = new AbortController()): Promise<string> {
-    try {
-      return (await new ChangeStream(this.session, span, connection.signal).position('linearizable')).position
-    } catch (error) {
-      if (!lacksChangeStream(error) && !connection.signal.aborted) throw error
-      const events = streamEvents(this.session.client, watchPath(span), undefined, connection.signal)
-      for await (const { type, id } of events) if (type === 'progress' && id !== undefined) return resumable(id, this)
-      throw new CliError(EXIT.unavailable, 'UNAVAILABLE', `the watch of the ${this.name} ended before it started`)
-    } finally {
-      connection.abort()
-    }
+  async position(span: KeySpan, signal?: AbortSignal): Promise<string> {
+    return (await new ChangeStream(this.session, span, signal).position('linearizable')).position
   }
-}
-
-/** Returns an event id. A transfer compares and stores positions, so it cannot use a watch that has none. */
-export function resumable(id: string, cluster: Pick<ClusterConnection, 'name'>): string {
-  if (id === OVERSIZED_TOKEN) throw tooManyShards(cluster)
-  return id
-}
-
-export function tooManyShards({ name }: Pick<ClusterConnection, 'name'>): CliError {
-  return new CliError(EXIT.failed, 'INVALID_ARGUMENT', `the ${name} has too many shards for one mirror`, [
-    'flotilla mirror FROM TO --prefix PREFIX    one for each of several prefixes',
-  ])
 }
 
 /** Converts the gateway's remaining TTL, which is in whole seconds, to an upper bound of the expiry time. */
 export function expiryTime(expiresIn: number | undefined, nowMs: number): number | undefined {
   return expiresIn === undefined ? undefined : nowMs + (expiresIn + 1) * 1000
-}
-
-/** Gateways before 0.2.0 reject the options that a transfer uses. They can be recognised only by the message. */
-export function explainOldGateway(error: CliError, { name }: Pick<ClusterConnection, 'name'>): CliError {
-  if (!/query parameter "keys_only"|a field that the batch does not know/.test(error.message)) return error
-  const message = `a gateway of the ${name} runs a release before 0.2.0`
-  return new CliError(EXIT.failed, 'NOT_READY', message, ['flotilla store ls'], 'upgrade its stores and gateways first')
-}
-
-export function watchPath(span: KeySpan): string {
-  return `/watch?${['keys_only=true', ...boundsOf(span)].join('&')}`
 }

@@ -219,7 +219,7 @@ export class Transfer {
     const wasReplaced = isReplaced(before, now)
     if (wasReplaced && !this.allowsReplacedSource)
       throw dataLoss(`${source.name} was restarted, recreated or rolled back, and may have lost data`)
-    // In a rolling upgrade, only some gateways report ids.
+    // Redis reports no ids while it rejects INFO.
     this.identity = now.ids.length === 0 ? { ...now, ids: before.ids } : now
     this.#identifiedMs = this.#nowMs
     if (!wasReplaced && now.flushes === before.flushes) return

@@ -1,12 +1,12 @@
 /**
- * `FILE.export-source` lists the ids and addresses of the cluster that an unfinished export reads, one per line. Since
- * 0.6.0, a further line has the key prefix. It has the form of an address, so that earlier releases ignore it.
+ * `FILE.export-source` lists the ids and addresses of the cluster that an unfinished export reads, one per line. An
+ * optional line has the key prefix, in the form of an address. A line without `://` is an id.
  */
 import { readFile, rm } from 'node:fs/promises'
 import { fileFailureCode } from '../../src/base/index.ts'
 import { writePrivateFile } from '../../src/storage/files/index.ts'
 import { CliError, EXIT, fileError, type Session, UsageError } from '../cli/index.ts'
-import { checkpointIds, clusterIds, sharesId } from './identity.ts'
+import { clusterIds, clusterIdsWithRetries, sharesId } from './identity.ts'
 
 const PREFIX_SCHEME = 'prefix://'
 
@@ -21,7 +21,7 @@ export async function requireSameSource(session: Session, file: string, prefix: 
   if (saved.some((line) => line.startsWith(PREFIX_SCHEME) && line !== prefixLine(prefix)))
     throw new UsageError(`the interrupted export to ${file} had another prefix; repeat it, or export to a new file`)
   const hasIds = saved.some((line) => !line.includes('://'))
-  if (sharesId(saved, hasIds ? await checkpointIds(session) : session.endpoints)) return
+  if (sharesId(saved, hasIds ? await clusterIdsWithRetries(session) : session.endpoints)) return
   const message = `the interrupted export to ${file} read a different cluster; nothing was exported`
   throw new CliError(
     EXIT.precondition,
@@ -49,10 +49,9 @@ const STALE_WAIT_MS = 2_000
 
 /** A stale export must work without a quorum, and then knows the cluster only by its addresses. */
 async function sourceIds(session: Session, isStale: boolean): Promise<readonly string[]> {
-  if (!isStale) return await checkpointIds(session)
-  const ids = await clusterIds(session, session.context.clock.nowMs() + STALE_WAIT_MS).catch((error: unknown) => {
+  if (!isStale) return await clusterIdsWithRetries(session)
+  return await clusterIds(session, session.context.clock.nowMs() + STALE_WAIT_MS).catch((error: unknown) => {
     if (!(error instanceof CliError)) throw error
     return []
   })
-  return ids.length > 0 ? ids : session.endpoints
 }

@@ -1,5 +1,6 @@
 /** Recognises a database independently of its address, so that an empty replacement is not taken for the original. */
-import { CliError, type Session } from '../cli/index.ts'
+import type { Session } from '../cli/index.ts'
+import { unsupportedGateway } from '../cli/release.ts'
 import { withRetries } from '../cli/retry.ts'
 
 export interface Identity {
@@ -22,42 +23,37 @@ export function isReplaced(before: Identity, now: Identity): boolean {
 }
 
 export interface Cluster {
-  /** Its stores' incarnations, and its identity. Empty before release 0.3.0. A copy of the cluster has the same ids. */
+  /** Its stores' incarnations, and its identity. A copy of the cluster has the same ids. */
   readonly ids: readonly string[]
-  /** Its `cluster.id`. Undefined before release 0.7.0. */
-  readonly name: string | undefined
+  /** Its `cluster.id`. */
+  readonly name: string
 }
 
 /** The name that the gateway of `openStore` reports. The store receives a real one when it grows into a cluster. */
 const STANDALONE = 'embedded'
 
 /** Returns whether a backup that recorded this name may come from the cluster that now has `name`. */
-export function matchesName(recorded: string | undefined, name: string | undefined): boolean {
-  return name === undefined || [undefined, name, STANDALONE].includes(recorded)
+export function matchesName(recorded: string | undefined, name: string): boolean {
+  return [undefined, name, STANDALONE].includes(recorded)
 }
 
 /** Returns whether one of `names` is the cluster's. Unrelated standalone stores share a name, so theirs does not count. */
 export function isNamesake(names: readonly string[], { name }: Cluster): boolean {
-  return name !== undefined && name !== STANDALONE && names.includes(name)
+  return name !== STANDALONE && names.includes(name)
 }
 
 export async function identifyCluster(session: Session, untilMs?: number): Promise<Cluster> {
   type Document = { identity?: string; name?: string; incarnations: string[] }
-  try {
-    const { identity, name, incarnations } = (await session.getJson<Document>('/identity', untilMs)).document
-    return { ids: incarnations.concat(identity ?? []), name }
-  } catch (error) {
-    if (error instanceof CliError && error.code === 'ROUTE_NOT_FOUND') return { ids: [], name: undefined }
-    throw error
-  }
+  const { identity, name, incarnations } = (await session.getJson<Document>('/identity', untilMs)).document
+  // Without the name, a backup could not tell a cluster from its copy.
+  if (name === undefined) throw unsupportedGateway(session)
+  return { ids: incarnations.concat(identity ?? []), name }
 }
 
 export async function clusterIds(session: Session, untilMs?: number): Promise<readonly string[]> {
   return (await identifyCluster(session, untilMs)).ids
 }
 
-/** Returns the ids to which a checkpoint is bound. A cluster that reports none is known by its addresses. */
-export async function checkpointIds(session: Session): Promise<readonly string[]> {
-  const ids = await withRetries(session, (untilMs) => clusterIds(session, untilMs))
-  return ids.length > 0 ? ids : session.endpoints
+export function clusterIdsWithRetries(session: Session): Promise<readonly string[]> {
+  return withRetries(session, (untilMs) => clusterIds(session, untilMs))
 }

@@ -1,17 +1,12 @@
-/**
- * Follows the changed keys of a range through any gateway, until its position is compacted. It polls the change stream,
- * or watches a cluster that predates it.
- */
+/** Follows the changed keys of a range by polling the change stream, until its position is compacted. */
 
 import type { Key } from '../../shard-map/index.ts'
 import { sleep } from '../../src/base/index.ts'
-import type { WatchDocument } from '../../src/gateway/documents/index.ts'
 import type { KeySpan } from '../../src/protocol/index.ts'
-import { CliError, EXIT, keyOf, type StreamedEvent, streamEvents } from '../cli/index.ts'
+import { CliError, EXIT } from '../cli/index.ts'
 import { asTransient } from '../cli/retry.ts'
-import { ChangeStream, lacksChangeStream } from './change-stream.ts'
-import { type ClusterConnection, explainOldGateway, resumable, tooManyShards, watchPath } from './cluster-connection.ts'
-import { isUserKey } from './keys.ts'
+import { ChangeStream } from './change-stream.ts'
+import type { ClusterConnection } from './cluster-connection.ts'
 
 export interface KeyChange {
   readonly key: Key
@@ -19,7 +14,7 @@ export interface KeyChange {
   /** The key was removed by its TTL. */
   readonly isExpired: boolean
   /** Only the expiry time was set. */
-  readonly isTouch?: boolean
+  readonly isTouch: boolean
 }
 
 const RETRY_MS = 500
@@ -35,11 +30,8 @@ export class KeyStream {
   readonly #hasRoom: () => boolean
   #position: string | undefined
   #connection = new AbortController()
-  /** Whether the current connection has delivered a progress event. */
   #isCurrent = false
-  #lastEventMs = Number.NEGATIVE_INFINITY
   #isClosed = false
-  #isWatch = false
   #isCompacted = false
   #failure: CliError | undefined
 
@@ -56,7 +48,7 @@ export class KeyStream {
     this.#hasRoom = hasRoom
   }
 
-  /** The resume token of the last event. */
+  /** The resume token that covers the changes delivered so far. */
   get position(): string | undefined {
     return this.#position
   }
@@ -64,15 +56,6 @@ export class KeyStream {
   /** Whether all changes from before the last `open`, `renew` or `reconnect` have been delivered. */
   get isCurrent(): boolean {
     return this.#isCurrent
-  }
-
-  get reportsTouches(): boolean {
-    return !this.#isWatch
-  }
-
-  /** The time since the last event of a watch. The change stream is polled, and never silent. */
-  get silentMs(): number {
-    return this.#isWatch ? this.#cluster.session.context.clock.nowMs() - this.#lastEventMs : 0
   }
 
   /** The stream has ended because the history after its position is no longer available. */
@@ -93,7 +76,7 @@ export class KeyStream {
     await this.#untilCurrent()
   }
 
-  /** Replaces a connection that is idle or dead. A new connection reports its position at once. */
+  /** Abandons the current request, which may hang, and continues with a linearizable position. */
   reconnect(): void {
     this.#isCurrent = false
     this.#connection.abort()
@@ -123,8 +106,7 @@ export class KeyStream {
     while (!this.#isClosed) {
       this.#connection = new AbortController()
       try {
-        await (this.#isWatch ? this.#consume(this.#connection.signal) : this.#poll(this.#connection.signal))
-        if (!this.#connection.signal.aborted) await sleep(this.#cluster.session.context.clock, RETRY_MS)
+        await this.#poll(this.#connection.signal)
       } catch (error) {
         if (!(error instanceof CliError)) throw error
         if (error.code === 'WATCH_COMPACTED') {
@@ -132,7 +114,7 @@ export class KeyStream {
           return
         }
         if (asTransient(error).exitCode !== EXIT.unavailable) {
-          this.#failure = explained(explainOldGateway(error, this.#cluster), this.#cluster)
+          this.#failure = error
           return
         }
         this.#cluster.markUnreachable(error)
@@ -150,8 +132,7 @@ export class KeyStream {
         await sleep(session.context.clock, STREAM_PAUSE_MS)
       }
     } catch (error) {
-      if (lacksChangeStream(error)) this.#isWatch = true
-      else if (!signal.aborted) throw error
+      if (!signal.aborted) throw error
     }
   }
 
@@ -165,36 +146,9 @@ export class KeyStream {
       for (const { key, revision, isExpired, dueMs } of changes)
         this.#changed({ key, revision, isExpired, isTouch: dueMs !== undefined })
       this.#position = position
+      // Backpressure applies only once the stream is current, because a waiting caller does not drain the buffer.
       while (this.#isCurrent && !this.#hasRoom() && !signal.aborted) await sleep(context.clock, POLL_MS)
     }
     if (!signal.aborted) this.#isCurrent = true
   }
-
-  async #consume(signal: AbortSignal): Promise<void> {
-    const { client, context } = this.#cluster.session
-    for await (const event of streamEvents(client, watchPath(this.#span), this.#position, signal)) {
-      if (signal.aborted) return
-      this.#cluster.markReachable()
-      this.#take(event)
-      // Backpressure applies only once the stream is current, because a waiting caller does not drain the buffer.
-      while (this.#isCurrent && !this.#hasRoom() && !signal.aborted) await sleep(context.clock, POLL_MS)
-    }
-  }
-
-  #take({ id, type, data }: StreamedEvent): void {
-    const { key, keyEncoding, revision = 0, expired } = JSON.parse(data) as WatchDocument
-    if (key !== undefined) {
-      const name = keyOf({ key, ...(keyEncoding === undefined ? {} : { keyEncoding }) })
-      if (isUserKey(name)) this.#changed({ key: name, revision, isExpired: expired === true })
-    }
-    if (id !== undefined) this.#position = resumable(id, this.#cluster)
-    this.#lastEventMs = this.#cluster.session.context.clock.nowMs()
-    if (type === 'progress') this.#isCurrent = true
-  }
-}
-
-function explained(error: CliError, cluster: ClusterConnection): CliError {
-  // Gateways up to 0.6.0 end such a watch, and those up to 0.2.0 send no reason.
-  const isTooWide = error.reason === 'too-many-shards' || error.message.includes('more shards than')
-  return isTooWide ? tooManyShards(cluster) : error
 }

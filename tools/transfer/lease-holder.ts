@@ -5,10 +5,10 @@
  * |---|---|
  * | `pid` | The process id |
  * | `host` | The host name, followed by the random id |
- * | `owner` | The random `id`, and the `ProcessIdentity`. Absent up to 0.5.0 |
+ * | `owner` | The random `id`, and the `ProcessIdentity`. Optional |
  *
- * Releases up to 0.5.0 trust the pid if `host` is their own host name, which is wrong in containers. With the id in
- * `host`, they wait for the lease to expire. When they take over, they replace `pid` and `host`, but may keep `owner`.
+ * A pid alone proves nothing in containers, so it is tested only through `owner`. A stored lease can have the `owner` of
+ * a previous holder, which is recognised because its id is not the one in `host`.
  */
 import { randomBytes } from 'node:crypto'
 import { type ProcessIdentity, parseProcessIdentity, processState, thisProcess } from '../../src/storage/index.ts'
@@ -19,7 +19,7 @@ export interface LeaseHolder {
   readonly owner?: (ProcessIdentity & { readonly id: string }) | undefined
 }
 
-/** No process has this pid, so earlier releases on the same host also regard the lease as free. */
+/** Marks a free lease. No process has this pid. */
 const RELEASED_PID = 2 ** 31 - 1
 
 export function newHolder(): LeaseHolder {

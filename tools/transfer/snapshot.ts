@@ -1,9 +1,10 @@
 /** Point-in-time snapshots for commands that read a whole range. A store restart can lose a snapshot. */
 import { bytesToLatin1 } from '../../src/base/index.ts'
 import type { SnapshotDocument } from '../../src/gateway/documents/index.ts'
+import type { KeySpan } from '../../src/protocol/index.ts'
 import { CliError, callData, keyOf, type Session } from '../cli/index.ts'
 import { withRetries } from '../cli/retry.ts'
-import { spanOf } from './keys.ts'
+import { ALL_KEYS, spanOf } from './keys.ts'
 import { PageSize } from './page-size.ts'
 import { type ScanPage, scanPages } from './scan.ts'
 
@@ -11,43 +12,29 @@ export function isSnapshotLost(error: unknown): boolean {
   return error instanceof CliError && error.code === 'SNAPSHOT_LOST'
 }
 
-/**
- * Returns undefined if a store is too old for snapshots. At the snapshot limit, a backup uses the reserved capacity,
- * and an export receives undefined.
- */
-export async function takeSnapshot(
-  session: Session,
-  prefix: Uint8Array,
-  purpose: 'backup' | 'export',
-): Promise<SnapshotDocument | undefined> {
-  const open = async (untilMs: number | undefined, backup?: true): Promise<SnapshotDocument> => {
-    const span = spanOf(prefix)
-    const { result } = await callData(session.client, (data, call) => data.openSnapshot(span, call, backup), {
-      untilMs,
-    })
-    return result as SnapshotDocument
-  }
-  try {
-    return await withRetries(session, async (untilMs) => {
-      try {
-        return await open(untilMs, purpose === 'backup' || undefined)
-      } catch (error) {
-        if (!(error instanceof CliError)) throw error
-        if (purpose === 'export' && error.code === 'OVERLOADED' && error.reason !== 'rate-limit') return undefined
-        // Gateways before 0.3.0 reject the field.
-        if (purpose === 'backup' && error.code === 'INVALID_ARGUMENT') return await open(untilMs)
-        throw error
-      }
-    })
-  } catch (error) {
-    if (error instanceof CliError && (error.code === 'ROUTE_NOT_FOUND' || isOlder(error))) return undefined
-    throw error
-  }
+/** At the snapshot limit, this uses the capacity that is reserved for backups. */
+export function takeBackupSnapshot(session: Session): Promise<SnapshotDocument> {
+  return withRetries(session, (untilMs) => openSnapshot(session, ALL_KEYS, untilMs, true))
 }
 
-function isOlder({ code, reason, message }: CliError): boolean {
-  // Gateways up to 0.2.0 send no reason.
-  return code === 'NOT_READY' && (reason === 'upgrade-required' || message.includes('older release'))
+/** Returns undefined at the snapshot limit. */
+export function takeSnapshot(session: Session, prefix: Uint8Array): Promise<SnapshotDocument | undefined> {
+  return withRetries(session, (untilMs) =>
+    openSnapshot(session, spanOf(prefix), untilMs).catch((error: unknown) => {
+      if (error instanceof CliError && error.code === 'OVERLOADED' && error.reason !== 'rate-limit') return undefined
+      throw error
+    }),
+  )
+}
+
+async function openSnapshot(
+  { client }: Session,
+  span: KeySpan,
+  untilMs: number | undefined,
+  isBackup?: true,
+): Promise<SnapshotDocument> {
+  const { result } = await callData(client, (data, call) => data.openSnapshot(span, call, isBackup), { untilMs })
+  return result as SnapshotDocument
 }
 
 /** Ignores operational errors, because an unclosed snapshot expires. */
@@ -69,7 +56,7 @@ export async function* snapshotPages(
 ): AsyncGenerator<ScanPage> {
   let after = lastKey && bytesToLatin1(lastKey)
   for (;;) {
-    const snapshot = await takeSnapshot(session, prefix, 'export')
+    const snapshot = await takeSnapshot(session, prefix)
     if (snapshot === undefined) onTorn()
     const options = { span: spanOf(prefix), snapshot: snapshot?.id, after, pageSize: new PageSize() }
     try {

@@ -6,8 +6,8 @@
  * A comparison is scheduled (`driver/schedule.ts`) or requested (`routes/comparisons.ts`), and runs in rounds:
  *
  * 1. The driver announces a random checkpoint id to every replica, including learners (`driver/round.ts`).
- * 2. It appends the checkpoint to the shard's log: an empty batch with the id in place of its range epoch. Every
- *    release applies that without effect, so it needs no cluster format.
+ * 2. It appends the checkpoint to the shard's log: an empty batch with the id in place of its range epoch. It
+ *    changes no data.
  * 3. Each replica pins a view as it applies the entry, and hashes it while writes continue (`store/replica-hasher.ts`).
  * 4. The driver polls for the hashes, and compares those with the same index. If a second round confirms a difference,
  *    it commits a finding to group 1 (`driver/comparison.ts`), which stops the schedulers from discarding working

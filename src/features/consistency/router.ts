@@ -34,7 +34,7 @@ import {
 } from '../../router/index.ts'
 
 type Admin = Pick<AdminRouter, 'map' | 'transferLeader'>
-type Query = AdminHooks['queryUpgraded']
+type Query = AdminHooks['query']
 
 export interface RebuildOrder {
   readonly shard: ShardId
@@ -54,8 +54,8 @@ export interface ConsistencyAdmin {
   rebuildProgress(shard: ShardId, keep: StoreId, options?: CallOptions): Promise<RebuildProgress | undefined>
 }
 
-export function consistencyAdmin({ context, admin, query, queryUpgraded }: AdminHooks): ConsistencyAdmin {
-  const rebuilds = new RebuildCoordinator(context, admin, queryUpgraded)
+export function consistencyAdmin({ context, admin, query }: AdminHooks): ConsistencyAdmin {
+  const rebuilds = new RebuildCoordinator(context, admin, query)
   return {
     async compare(store, checkpoint, step, options = {}) {
       const reply = await query(store, { kind: 'compare', checkpoint, step }, options.timeoutMs)

@@ -6,7 +6,7 @@ import type { Decision, Shard } from '../../../shard-map/index.ts'
 import type { Comparison } from '../../../src/features/consistency/driver/comparison.ts'
 import { FirstChecks } from '../../../src/features/consistency/driver/first-checks.ts'
 import { PLACEMENT_DEFAULTS } from '../../../src/placement/settings/table.ts'
-import { errorValue } from '../../../src/protocol/index.ts'
+import { errorValue, type Reply } from '../../../src/protocol/index.ts'
 import { systemClock } from '../../../src/system/adapters.ts'
 import { ask, movements, votersOf } from '../../support/cluster/admin.ts'
 import { inconsistent, plant, SHARD, setIntervalMs } from '../../support/cluster/comparisons.ts'
@@ -93,12 +93,10 @@ test('the decommission of a dead store names the comparison as its limit', () =>
     60_000,
   ))
 
-const TOO_OLD = errorValue('INVALID_ARGUMENT', 'unknown request', { reason: 'upgrade-required' })
-
-function rejectComparisons(cluster: TestCluster, error = TOO_OLD): void {
-  const older = cluster.store('s2')
-  const submit = older.submit.bind(older)
-  older.submit = (call) => (call.request.kind === 'compare' ? call.respond({ kind: 'error', error }) : submit(call))
+function replyToComparisons(cluster: TestCluster, reply: Reply): void {
+  const store = cluster.store('s2')
+  const submit = store.submit.bind(store)
+  store.submit = (call) => (call.request.kind === 'compare' ? call.respond(reply) : submit(call))
 }
 
 const MOVES: readonly { name: string; isUpgraded: boolean; hashes: number; prepare?: Step }[] = [
@@ -110,7 +108,12 @@ const MOVES: readonly { name: string; isUpgraded: boolean; hashes: number; prepa
     hashes: 0,
     prepare: (cluster) => setIntervalMs(cluster, 0),
   },
-  { name: 'unchecked if a store runs an older release', isUpgraded: true, hashes: 0, prepare: rejectComparisons },
+  {
+    name: 'unchecked if a store is busy',
+    isUpgraded: true,
+    hashes: 0,
+    prepare: (cluster) => replyToComparisons(cluster, { kind: 'compare', result: { what: 'none', reason: 'busy' } }),
+  },
   { name: 'unchecked off a dead store', isUpgraded: true, hashes: 0, prepare: (cluster) => cluster.stop('s3') },
 ]
 
@@ -141,7 +144,7 @@ for (const differs of [true, false]) {
 
 test('a store that sends heartbeats but ignores comparisons delays a move only for a while', () =>
   withCluster(true, async (cluster) => {
-    rejectComparisons(cluster, errorValue('TIMEOUT', 'no response'))
+    replyToComparisons(cluster, { kind: 'error', error: errorValue('TIMEOUT', 'no response') })
     await decommission(cluster)
     await sleep(SETTLE_MS)
     assert.deepEqual(await votersOf(cluster, SHARD), FOUNDERS)

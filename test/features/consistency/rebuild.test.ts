@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encodeState } from '../../../src/machine/kv/machine-state.ts'
 import { encodeRecord } from '../../../src/machine/kv/record.ts'
-import { errorValue } from '../../../src/protocol/index.ts'
 import type { Replica } from '../../../src/store/index.ts'
 import { systemClock } from '../../../src/system/adapters.ts'
 import { poll } from '../../../tools/dev/cluster/poll.ts'
@@ -264,7 +263,7 @@ test('a watch of the discarded history ends, and one that starts later continues
     assert.equal(await firstKey(later), 'a2')
   }))
 
-test('a dry run, an invalid order and an older store change nothing', () =>
+test('a dry run and an invalid order change nothing', () =>
   withDivergence(async (cluster) => {
     const { admin } = cluster.router
     const order = { shard: SHARD, keep: 's3', target: 's1' }
@@ -276,11 +275,6 @@ test('a dry run, an invalid order and an older store change nothing', () =>
     })
     for (const wrong of [{ keep: 's9' }, { target: 's9' }, { target: 's3' }])
       await assert.rejects(admin.rebuild({ ...order, ...wrong }), { code: 'INVALID_ARGUMENT' })
-    const older = cluster.store('s2')
-    const submit = older.submit.bind(older)
-    const error = errorValue('INVALID_ARGUMENT', 'unknown request', { reason: 'upgrade-required' })
-    older.submit = (call) => (call.request.kind === 'rebuild' ? call.respond({ kind: 'error', error }) : submit(call))
-    await assert.rejects(admin.rebuild(order), { code: 'NOT_READY', reason: 'upgrade-required' })
     assert.equal(replicaOn(cluster, 's1').appliedIndex, appliedIndex)
   }))
 

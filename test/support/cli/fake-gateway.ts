@@ -79,13 +79,13 @@ export const SHARDS: readonly ShardDocument[] = [
   { id: 2, kind: 'data', start: '', end: 'm%FF', ...SHARD },
   { id: 3, kind: 'data', start: 'm%FF', end: null, ...SHARD, ...LEADERLESS },
 ]
-/** Uses an older release's format, which lacks the `answers` field. */
-export const STORES: readonly Omit<StoreDocument, 'answers'>[] = [
+export const STORES: readonly StoreDocument[] = [
   {
     id: 's1',
     address: '127.0.0.1:8080',
     labels: { host: 'a', zone: 'z,"1"' },
     state: 'up',
+    answers: true,
     replicas: 3,
     leaders: 2,
     bytes: 3 * 1024 * 1024,
@@ -152,6 +152,7 @@ class Fake implements FakeGateway {
     if (path.startsWith('/kv64/')) this.#answerKey(asked, path.slice(6), parameters.get('ttl'), response)
     else if (path === '/kv') this.#answerScan(query, response)
     else if (path === '/batch') this.#answerBatch(asked, response)
+    else if (path === '/identity') sendJson(response, 200, { name: 'fake', incarnations: [this.endpoint.slice(-5)] })
     else if (path === '/snapshots') sendJson(response, 201, SNAPSHOT)
     else if (path === `/snapshots/${SNAPSHOT.id}`) response.writeHead(204).end()
     else if (path === '/admin/status') sendJson(response, 200, STATUS)

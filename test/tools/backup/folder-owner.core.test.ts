@@ -111,9 +111,12 @@ test('the owner of a repository', async (t) => {
   const source = await startFlotilla(t)
   await source.put('key', 'value')
 
-  await t.test('is the newest recorded name, which an older gateway and another cluster do not change', async (t) => {
+  await t.test('is the newest recorded name, which another cluster does not change', async (t) => {
     const { identity, backup, names } = await setUp(t, source, temporaryDirectory(t))
-    assert.deepEqual([await backup('prod'), await backup(undefined, '--keep', '1'), await names()], [0, 0, ['prod']])
+    assert.deepEqual(
+      [await backup('prod'), await backup(undefined, '--keep', '1'), await names()],
+      [0, EXIT.failed, ['prod']],
+    )
     identity.incarnations = ['unrelated']
     assert.equal(await backup('copy', '--keep', '1'), 0)
     identity.incarnations = ['original']

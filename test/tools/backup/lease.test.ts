@@ -128,7 +128,7 @@ test('a pid frees a lease only in its own namespace; otherwise a renewal or the 
   await assert.rejects(wait(assert.fail), CONFLICT)
   store(exited)
   await acquire()
-  assert.notEqual(stored().host, hostname(), 'earlier releases must not test the pid')
+  assert.notEqual(stored().host, hostname(), 'the host name is followed by the id of the run')
 })
 
 test('a lease is released and expires in a bucket that denies deletions, and one probe remains', async (t) => {

@@ -1,9 +1,9 @@
 /** Unit tests of the transfer engine's components. */
 import assert from 'node:assert/strict'
-import { once } from 'node:events'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { LIMITS, revisionFloor } from '../../../src/base/index.ts'
+import { encodeChange } from '../../../src/protocol/index.ts'
 import { tokenCoverage, tokenReaches, tokenRevision } from '../../../src/router/index.ts'
 import { encodeToken } from '../../../src/router/watch/watch-token.ts'
 import { CliError, EXIT } from '../../../tools/cli/index.ts'
@@ -133,13 +133,19 @@ test('the guard settles when its own write was attributed to the previous proces
   withVirtualTime(1, async () => {
     const range = { start: '', end: undefined }
     const tokenAt = (revision: number): string => encodeToken(range, [{ start: '', revision }])
-    let connections = 0
+    let confirmations = 0
+    const change = encodeChange({
+      key: 'k',
+      revision: 5,
+      value: new Uint8Array(0),
+      previous: undefined,
+      isExpired: false,
+    })
     const client = {
-      send: () => Promise.reject(new CliError(EXIT.failed, 'ROUTE_NOT_FOUND', 'an older gateway')),
-      async *events(_path: string, _after: string | undefined, signal: AbortSignal) {
-        if (connections++ === 0) yield { type: 'put', data: '{"key":"k","revision":5}' }
-        yield { id: tokenAt(5), type: 'progress', data: '{}' }
-        await once(signal, 'abort')
+      async send({ path, body }: { path: string; body: Buffer }) {
+        if (body.includes('linearizable')) confirmations++
+        if (path === '/changes') return { body: Buffer.concat([Buffer.from(`${tokenAt(5)}\n`), change]) }
+        return { body: Buffer.from(JSON.stringify({ position: tokenAt(5) })) }
       },
     }
     const context = {
@@ -164,7 +170,7 @@ test('the guard settles when its own write was attributed to the previous proces
     )
     await guard.settle()
     assert.ok(guard.isSettled)
-    assert.ok(connections > 1)
+    assert.equal(confirmations, 2)
     guard.close()
   }))
 

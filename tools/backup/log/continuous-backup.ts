@@ -2,10 +2,10 @@
 import { type BackupStatus, sleep } from '../../../src/base/index.ts'
 import type { Change as StreamChange } from '../../../src/protocol/index.ts'
 import { type PositionConsistency, tokenRevision } from '../../../src/router/index.ts'
-import { CliError, EXIT, type Session, write } from '../../cli/index.ts'
+import { CliError, type Session, write } from '../../cli/index.ts'
 import { asTransient } from '../../cli/retry.ts'
 import { sendBatch, throwFirstFailure } from '../../transfer/batches.ts'
-import { ChangeStream, lacksChangeStream } from '../../transfer/change-stream.ts'
+import { ChangeStream } from '../../transfer/change-stream.ts'
 import { ALL_KEYS } from '../../transfer/keys.ts'
 import { statusKey, statusPut } from '../age-report.ts'
 import type { CopyOptions } from '../copy-run.ts'
@@ -154,13 +154,7 @@ class ContinuousBackup {
   /** Rethrows a permanent failure. */
   async #recover(error: unknown): Promise<void> {
     if (!(error instanceof CliError) || error.code === 'OPERATOR_CONFLICT') throw error
-    if (lacksChangeStream(error) && error.reason !== 'format-pending')
-      throw new CliError(
-        EXIT.failed,
-        'NOT_READY',
-        'a continuous backup needs release 0.4.0 on all stores and gateways',
-        ['flotilla store ls'],
-      )
+    if (error.reason === 'upgrade-required') throw error
     if (error.code === 'WATCH_COMPACTED') {
       this.#log.recordGap()
       this.#position = undefined

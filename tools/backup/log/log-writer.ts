@@ -329,7 +329,7 @@ export class LogWriter {
     this.#requireSameCluster(ids)
     this.#clusterName = this.#owner.admit(this.#clusterName, name)
     // Stores are replaced over time, so each point records the current ids.
-    if (ids.length > 0) this.#cluster = ids
+    this.#cluster = ids
   }
 
   #requireSameCluster(ids: readonly string[]): void {

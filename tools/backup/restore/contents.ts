@@ -199,7 +199,7 @@ function sum(counts: readonly number[]): number {
   return counts.reduce((total, count) => total + count, 0)
 }
 
-/** Groups the files into shards. Releases before 0.3.0 record no size, but fill every file except the last. */
+/** Groups the files into shards. If a manifest records no sizes, every file except the last is full. */
 function splitKeysOf(files: readonly BackupFile[]): Key[] {
   const cuts: Key[] = []
   let gathered = 0

@@ -2,7 +2,7 @@
 import type { Key } from '../../../shard-map/index.ts'
 import type { Session } from '../../cli/index.ts'
 import { mismatchesOf, type Put, splitBatches, writeAbsent } from '../../transfer/batches.ts'
-import { putsOfRecords } from '../../transfer/bulk/ingester.ts'
+import { putsOfRecords } from '../../transfer/bulk/ingest.ts'
 
 export const LISTED_KEYS_MAX = 100
 

@@ -14,7 +14,7 @@ import {
   warnAboutCollections,
   warnAboutIndexes,
 } from '../../transfer/collections/rebuild-warning.ts'
-import { checkpointIds, sharesId } from '../../transfer/identity.ts'
+import { clusterIdsWithRetries, sharesId } from '../../transfer/identity.ts'
 import { FEED_CHECKPOINTS, isUserKey, keyToBase64 } from '../../transfer/keys.ts'
 import { raiseRevisions } from '../../transfer/raise-revisions.ts'
 import { hasKey } from '../../transfer/scan.ts'
@@ -101,16 +101,13 @@ async function sendReport(session: Session, report: Report, replaced?: object): 
     if (typeof warning === 'string') await warn(warning)
   } catch (error) {
     if (!(error instanceof CliError)) throw error
-    // Gateways up to 0.5.0 reject `replaced`, and those before 0.4.0 lack the route.
-    if (error.code === 'INVALID_ARGUMENT' && replaced !== undefined) await sendReport(session, report)
-    else if (error.code !== 'ROUTE_NOT_FOUND')
-      await warn(`no audit event records that the restore ${report.phase}: ${error.message}`)
+    await warn(`no audit event records that the restore ${report.phase}: ${error.message}`)
   }
 }
 
 export async function restoreBackup(session: Session, options: RestoreOptions): Promise<Restored> {
   const { source, selection, mode } = options
-  const cluster = await checkpointIds(session)
+  const cluster = await clusterIdsWithRetries(session)
   const checkpoint = new RestoreCheckpoint(
     source.replay?.log.folder ?? source.backup,
     selection,

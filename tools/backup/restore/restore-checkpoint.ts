@@ -21,7 +21,7 @@ export interface Totals extends KeptDifferences {
 }
 
 export interface Progress {
-  /** The ids of the target or, for a release that has none, its endpoints. */
+  /** The ids of the target. */
   readonly cluster: readonly string[]
   /** The time of the backup or restore point. */
   readonly takenAt: string
@@ -59,7 +59,7 @@ export class RestoreCheckpoint {
     return this.#files[0]?.location ?? ''
   }
 
-  /** Ignores the checkpoints of releases before 0.4.0, because they do not name their cluster. */
+  /** Ignores a checkpoint that does not name its cluster. */
   async read(): Promise<Progress | undefined> {
     // A later candidate exists only if an earlier one became unwritable, and so stale.
     for (const [index, file] of [...this.#files.entries()].reverse()) {

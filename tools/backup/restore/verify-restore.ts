@@ -1,7 +1,7 @@
 /**
  * Verifies a restore by range checksum: the stores checksum the key range of each chunk, without sending its records. A
  * chunk is read back key by key only if its checksum differs, which other keys in its range also cause, or if the
- * cluster cannot compute it. Keys with a TTL have their own checksum, so that an expiry causes only those to be read back.
+ * request fails. Keys with a TTL have their own checksum, so that an expiry causes only those to be read back.
  */
 
 import type { Key } from '../../../shard-map/index.ts'
@@ -10,7 +10,7 @@ import type { KeySpan } from '../../../src/protocol/index.ts'
 import { CliError, EXIT, type HttpClient, type Session, write } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
 import { mismatchesOf, type Put } from '../../transfer/batches.ts'
-import { putsOfRecords } from '../../transfer/bulk/ingester.ts'
+import { putsOfRecords } from '../../transfer/bulk/ingest.ts'
 import { inParallel } from '../../transfer/bulk/parallel.ts'
 import { type RangeChecksums, rangeChecksums } from '../../transfer/bulk/read-chunks.ts'
 import { closeSnapshot, isSnapshotLost, takeSnapshot } from '../../transfer/snapshot.ts'
@@ -52,7 +52,7 @@ export async function verifyRestore(
   { keys: total, concurrency, skipped, selection, startedMs, interrupted }: VerifyOptions,
 ): Promise<number> {
   const progress = new ProgressLine(session.context, 'compared')
-  const snapshot = await takeSnapshot(session, latin1ToBytes(selection.into), 'export').catch((error: unknown) => {
+  const snapshot = await takeSnapshot(session, latin1ToBytes(selection.into)).catch((error: unknown) => {
     if (!(error instanceof CliError)) throw error
     return undefined
   })

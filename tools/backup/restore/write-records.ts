@@ -7,7 +7,7 @@ import { checksumOfRecords } from '../../../src/chunks/index.ts'
 import { type HttpClient, type Session, write } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
 import { BATCH_OPS_MAX, splitBatches, type Write, writeBatch, writeOnce } from '../../transfer/batches.ts'
-import { Ingester, putsOfRecords } from '../../transfer/bulk/ingester.ts'
+import { ingestRecords, putsOfRecords } from '../../transfer/bulk/ingest.ts'
 import { inParallel, serialised } from '../../transfer/bulk/parallel.ts'
 import { isUserKey, keyAfter } from '../../transfer/keys.ts'
 import { scanPages } from '../../transfer/scan.ts'
@@ -139,9 +139,8 @@ export async function writeRecords(session: Session, plan: Plan, interrupted: ()
       'warning: this restore cannot be resumed; set XDG_STATE_HOME to a writable folder\n',
     )
   const totals = jobPhase?.totals ?? { created: 0, deleted: 0, different: 0, keptDifferent: 0, keptDifferentKeys: [] }
-  const ingester = new Ingester(session)
   const send = (records: Buffer, client: HttpClient) =>
-    mode === 'if-absent' ? createAbsent(session, records, totals) : ingester.write(records, client)
+    mode === 'if-absent' ? createAbsent(session, records, totals) : ingestRecords(session, records, client)
   const options = { ...plan, done, send, interrupted }
   const jobOptions = (jobs: number) => ({
     ...options,

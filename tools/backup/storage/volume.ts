@@ -71,7 +71,7 @@ function floorOf(capacityBytes: number): number {
   return Math.ceil(FLOOR_RESERVES * reserveBytes(DISK_LIMITS_DEFAULT, capacityBytes))
 }
 
-/** Empty before release 0.7.0 or if the request fails, which must not prevent a backup. */
+/** Empty for a token with prefixes, or if the request fails, which must not prevent a backup. */
 async function diskCapacities(session: Session): Promise<readonly number[]> {
   try {
     const { document } = await session.getJson<{ diskCapacities?: number[] }>('/identity?disks=true')

@@ -15,7 +15,6 @@ import { spanOf } from '../../transfer/keys.ts'
 import { scanPages } from '../../transfer/scan.ts'
 import { type Finding, finding } from './check-finding.ts'
 import { Comparisons, gapIn, requestJson } from './comparisons.ts'
-import { compareByScan } from './consistency-scan.ts'
 import { DifferenceFile } from './difference-file.ts'
 import { DifferenceSummary } from './difference-summary.ts'
 import { EarlierFindings } from './earlier-findings.ts'
@@ -96,15 +95,10 @@ class ConsistencyCheck {
   async run(): Promise<ConsistencyResult> {
     let from: Key | undefined = this.#span.start || LOWEST_KEY
     while (from !== undefined && rangeContains(this.#span, from)) {
-      const start: Key = from
-      try {
-        from = await this.#checkShardAt(start)
-      } catch (error) {
+      from = await this.#checkShardAt(from).catch(async (error: unknown) => {
         await this.#progress.clear()
-        if (this.#repair !== undefined || !isHashUnavailable(error)) throw error
-        await this.#scan({ start, end: this.#span.end })
-        break
-      }
+        throw error
+      })
       await this.#progress.show({ keys: this.#keys, bytes: this.#bytes, fraction: undefined })
     }
     await this.#progress.clear()
@@ -117,13 +111,6 @@ class ConsistencyCheck {
       findings: [finding('data', [...this.#differences, ...this.#gaps], success), ...this.#findings],
       isInconclusive: this.#gaps.length > 0 && this.#differences.length === 0,
     }
-  }
-
-  async #scan(span: KeySpan): Promise<void> {
-    const { stores, keys, problems } = await compareByScan(this.#session, span)
-    for (const store of stores) this.#stores.add(store)
-    for (const problem of problems) this.#differences.push(problem)
-    this.#keys += keys
   }
 
   /** Checks the shard that holds the key, and returns the end of the compared range. */
@@ -196,10 +183,4 @@ class ConsistencyCheck {
     const found: DifferenceFinding = { what, ok: false, detail, shard, groups, records }
     this.#findings.push(found)
   }
-}
-
-/** Whether a gateway or store is too old to compare hashes. */
-function isHashUnavailable(error: unknown): boolean {
-  if (!(error instanceof CliError)) return false
-  return error.reason === 'upgrade-required' || error.code === 'ROUTE_NOT_FOUND'
 }

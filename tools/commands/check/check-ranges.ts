@@ -3,13 +3,14 @@
 import { sleep } from '../../../src/base/index.ts'
 import { callAdmin } from '../../cli/admin.ts'
 import { CliError, displayBound, type Session } from '../../cli/index.ts'
-import { clusterMembers, unreachableMember } from '../../cli/members.ts'
+import { clusterMembers } from '../../cli/members.ts'
 import { allShards, boundBytes, inKeyOrder, type ShardRange } from '../../cli/shard-ranges.ts'
 import { type Finding, finding } from './check-finding.ts'
 
 const ATTEMPTS_MAX = 10
 const PAUSE_MS = 300
 const UNREACHABLE_RETRY_MS = 3_000
+const NO_ADDRESS = 'was not checked, because it has no address; add the URL of its mounted gateway to --endpoint'
 
 /**
  * Shards can change during the check, so a problem is reported only if every attempt fails. A store that does not
@@ -43,7 +44,7 @@ async function checkOnce(
   for (const { store, endpoint } of members) {
     if (unreachable.has(store)) continue
     try {
-      if (endpoint === undefined) disagreeing.push(unreachableMember(store))
+      if (endpoint === undefined) disagreeing.push(`${store} ${NO_ADDRESS}`)
       else if (mapText(await allShards(session.clientAt(endpoint))) !== expected) {
         mapsDiffer = true
         disagreeing.push(`${store} has a different shard map`)
@@ -67,7 +68,7 @@ async function checkOnce(
   return { findings, mapsDiffer }
 }
 
-/** The findings of the health model. An older gateway reports none. */
+/** The findings of the health model. */
 async function healthFindings({ client }: Session): Promise<Finding[]> {
   const { findings = [] } = (await callAdmin(client, (admin) => admin.status())).document
   return findings.map(({ code, severity, message }) => ({ what: code, ok: severity === 'info', detail: message }))

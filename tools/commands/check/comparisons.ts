@@ -1,7 +1,7 @@
 /** The client of the admin API's replica comparisons, for one run of `flotilla check consistency`. */
 import { sleep } from '../../../src/base/index.ts'
 import type { ComparisonDocument, DifferencesDocument, KeySpan } from '../../../src/protocol/index.ts'
-import { CliError, EXIT, parseResponse, percentEncode, printable, type Session, write } from '../../cli/index.ts'
+import { CliError, parseResponse, percentEncode, printable, type Session, write } from '../../cli/index.ts'
 import { withRetries } from '../../cli/retry.ts'
 
 export type Difference = DifferencesDocument['differences'][number]
@@ -9,7 +9,7 @@ export type Difference = DifferencesDocument['differences'][number]
 const ATTEMPTS_MAX = 4
 const RETRY_DELAY_MS = 500
 
-/** Sends a GET, or an idempotent POST if there is a body. Retries transient failures, which exclude older stores. */
+/** Sends a GET, or an idempotent POST if there is a body. Retries transient failures. */
 export function requestJson<Document>(session: Session, path: string, body?: object): Promise<Document> {
   const json = body && { headers: { 'Content-Type': 'application/json' }, body: Buffer.from(JSON.stringify(body)) }
   const send = async (untilMs: number | undefined): Promise<Document> => {
@@ -18,10 +18,7 @@ export function requestJson<Document>(session: Session, path: string, body?: obj
     return parseResponse<Document>(response.body.toString('utf8'))
   }
   return withRetries(session, send, {
-    failed: (error) => {
-      if (error.reason === 'upgrade-required') throw error
-      void write(session.context.stderr, `retrying: ${printable(error.message)}\n`)
-    },
+    failed: (error) => void write(session.context.stderr, `retrying: ${printable(error.message)}\n`),
   })
 }
 
@@ -36,7 +33,7 @@ export class Comparisons {
 
   /**
    * Compares the shard's replicas, and calls `use` while their differences can be read. That call is repeated with a new
-   * comparison if the pinned replicas are lost. Rejects with the reason `upgrade-required` if a store cannot hash.
+   * comparison if the pinned replicas are lost.
    */
   async run<Result>(shard: number, use: (comparison: ComparisonDocument) => Result | Promise<Result>): Promise<Result> {
     const session = this.#session
@@ -71,11 +68,6 @@ export class Comparisons {
   }
 
   #isFinal({ state, skipped }: ComparisonDocument, isLastAttempt: boolean): boolean {
-    const older = skipped.find(({ reason }) => reason === 'upgrade-required')
-    if (older !== undefined) {
-      const message = `store ${older.store} runs an older release; upgrade that store`
-      throw new CliError(EXIT.unavailable, 'NOT_READY', message, ['flotilla store ls'], undefined, older.reason)
-    }
     if (skipped.length === 0) return state !== 'incomplete' || isLastAttempt
     if (isLastAttempt) for (const { store } of skipped) this.#givenUp.add(store)
     return skipped.every(({ store }) => this.#givenUp.has(store))

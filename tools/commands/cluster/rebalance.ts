@@ -22,7 +22,6 @@ const POLL_MS = 250
 
 interface Activity {
   readonly operators: readonly OperatorDocument[]
-  /** Older releases do not report movements. */
   readonly movements?: readonly MovementDocument[]
 }
 

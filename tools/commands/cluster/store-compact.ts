@@ -47,14 +47,8 @@ export function addStoreCompact(store: Command, registry: Registry): void {
 }
 
 async function start(session: Session, path: string): Promise<Response> {
-  try {
-    const text = (await session.client.send({ method: 'POST', path })).body.toString('utf8')
-    return { document: parseResponse<Compaction>(text), text }
-  } catch (error) {
-    if (!(error instanceof CliError) || error.code !== 'ROUTE_NOT_FOUND') throw error
-    const message = 'this gateway runs an older release, which cannot compact a store; upgrade it'
-    throw new CliError(error.exitCode, error.code, message, ['flotilla store ls'])
-  }
+  const text = (await session.client.send({ method: 'POST', path })).body.toString('utf8')
+  return { document: parseResponse<Compaction>(text), text }
 }
 
 async function wait(session: Session, path: string, { store }: Compaction, waitMs: number): Promise<Response> {

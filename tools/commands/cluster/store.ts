@@ -17,15 +17,11 @@ import {
   shortDuration,
   UsageError,
 } from '../../cli/index.ts'
-import type { Older } from '../../cli/older.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { DRY_RUN_HELP, type OperatorFlags, operatorOptions, requestOperator, withDryRun } from './operator-request.ts'
 import { addStoreCompact } from './store-compact.ts'
 
-/** Older releases do not report reachability or disk usage. */
-type Store = Older<StoreDocument, 'answers' | 'disk'>
-
-const COLUMNS: readonly Column<Store>[] = [
+const COLUMNS: readonly Column<StoreDocument>[] = [
   { name: 'id', value: (store) => store.id },
   { name: 'address', value: (store) => store.address },
   { name: 'state', value: (store) => store.state },
@@ -68,7 +64,7 @@ const COLUMNS: readonly Column<Store>[] = [
 /** Tables show a last known value in place of the current one, instead of in a separate column. */
 const TABLE_COLUMNS = COLUMNS.filter(({ name }) => !/^(lastKnown.*|diskCapacityBytes)$/.test(name))
 
-function bytesText({ bytes, lastKnown }: Store): string {
+function bytesText({ bytes, lastKnown }: StoreDocument): string {
   return knownOrLast(bytes, lastKnown?.bytes, shortBytes)
 }
 
@@ -96,10 +92,10 @@ const CHANGES = [
  *
  * `print` formats a store in the same way as `store show`.
  */
-function addStoreChanges<Store>(
+function addStoreChanges<StoreDocument>(
   store: Command,
   registry: Registry,
-  print: (session: Session, document: Store, raw: string) => Promise<void>,
+  print: (session: Session, document: StoreDocument, raw: string) => Promise<void>,
 ): void {
   for (const [name, description] of CHANGES) {
     operatorOptions(store.command(name))
@@ -139,16 +135,16 @@ function addStoreChanges<Store>(
           body: Buffer.from(JSON.stringify({ labels }), 'utf8'),
         })
         const raw = response.body.toString('utf8')
-        await print(session, parseResponse<Store>(raw), raw)
+        await print(session, parseResponse<StoreDocument>(raw), raw)
       })
     })
   addStoreRegistration(store, registry, print)
 }
 
-function addStoreRegistration<Store>(
+function addStoreRegistration<StoreDocument>(
   store: Command,
   registry: Registry,
-  print: (session: Session, document: Store, raw: string) => Promise<void>,
+  print: (session: Session, document: StoreDocument, raw: string) => Promise<void>,
 ): void {
   store
     .command('register')
@@ -171,7 +167,7 @@ function addStoreRegistration<Store>(
           body: Buffer.from(JSON.stringify({ id, address, labels }), 'utf8'),
         })
         const raw = response.body.toString('utf8')
-        await print(session, parseResponse<Store>(raw), raw)
+        await print(session, parseResponse<StoreDocument>(raw), raw)
       })
     })
   store
@@ -233,7 +229,7 @@ export function addStore(parent: Command, registry: Registry): void {
     .action((id: string, _flags: object, command: Command) =>
       withSession(registry, command, async (session) => {
         const path = `/admin/stores/${percentEncode(Buffer.from(id, 'utf8'))}`
-        const { document, text } = await session.getJson<Store>(path)
+        const { document, text } = await session.getJson<StoreDocument>(path)
         await printStore(session, document, text)
       }),
     )
@@ -241,11 +237,11 @@ export function addStore(parent: Command, registry: Registry): void {
   addStoreCompact(store, registry)
 }
 
-function printStore(session: Session, document: Store, raw: string): Promise<void> {
+function printStore(session: Session, document: StoreDocument, raw: string): Promise<void> {
   return session.print({ document, items: [document], columns: COLUMNS, table: () => storeTable(document), raw })
 }
 
-function storeTable(store: Store): string {
+function storeTable(store: StoreDocument): string {
   return formatDetails([
     ['store', printable(store.id)],
     ['address', printable(store.address) || 'none (embedded)'],
@@ -256,7 +252,7 @@ function storeTable(store: Store): string {
     ['bytes', bytesText(store)],
     ['reads per second', known(store.load.readsPerSecond, (value) => value.toFixed(1))],
     ['writes per second', known(store.load.writesPerSecond, (value) => value.toFixed(1))],
-    ['lag in entries', store.answers === false ? '-' : pairs(store.lag) || 'none'],
+    ['lag in entries', store.answers ? pairs(store.lag) || 'none' : '-'],
     ['version', printable(store.version)],
     ['uptime', known(store.uptimeSeconds, shortDuration)],
     ['disk free', known(store.disk, diskText)],

@@ -13,12 +13,9 @@ import {
   type Session,
   UsageError,
 } from '../../cli/index.ts'
-import type { Older } from '../../cli/older.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { follow, type HistoryFlags, queryOf, warn, warnAboutMissingStores } from './history-query.ts'
 import { STATISTICS_COLUMNS, type Stats } from './rpc-log.ts'
-
-const NO_PAGING = 'the list is incomplete; --all requires a gateway of release 0.6.0 or later, which -e selects'
 
 interface EventsFlags extends HistoryFlags {
   readonly follow?: true
@@ -30,21 +27,17 @@ interface EventsFlags extends HistoryFlags {
   readonly store?: string
 }
 
-/** Release 0.1.0 omits `data` if it is empty. */
-type Event = Older<EventDocument, 'data'>
-
 type Filter = Readonly<Record<string, string | undefined>>
 
 interface EventsResponse {
-  readonly events: readonly Event[]
+  readonly events: readonly EventDocument[]
   readonly missing?: readonly MissingStoreDocument[]
-  readonly truncated?: boolean
   readonly next?: string
 }
 
 /** Reads the first page of `GET /events`, or all pages as one list. */
 async function listEvents(session: Session, filter: Filter, isAll: boolean) {
-  const events: Event[] = []
+  const events: EventDocument[] = []
   const missing = new Map<string, MissingStoreDocument>()
   for (let cursor: string | undefined; ; ) {
     const { text, warning } = await readPage(session, { ...filter, cursor }, isAll)
@@ -55,8 +48,7 @@ async function listEvents(session: Session, filter: Filter, isAll: boolean) {
     cursor = page.next
     if (cursor !== undefined) continue
     const document = { ...page, events, missing: [...missing.values()] }
-    const isCutOff = page.truncated ?? events.length === LIMITS.scanPageItemsMax
-    return { document, text: `${JSON.stringify(document)}\n`, warning: isCutOff ? NO_PAGING : warning }
+    return { document, text: `${JSON.stringify(document)}\n`, warning }
   }
 }
 
@@ -78,7 +70,7 @@ async function readPage(session: Session, filter: Filter, isAll: boolean) {
   return { text: body.toString('utf8'), warning: headers['flotilla-warning'], headers }
 }
 
-const COLUMNS: readonly Column<Event>[] = [
+const COLUMNS: readonly Column<EventDocument>[] = [
   { name: 'ts', title: 'time', value: (event) => event.ts },
   { name: 'level', value: (event) => event.level },
   { name: 'store', value: (event) => printable(event.store) },
@@ -90,15 +82,15 @@ const COLUMNS: readonly Column<Event>[] = [
   { name: 'data', value: ({ data }) => dataText(data), show: (event) => dataText(withKeysDisplayed(event)) ?? '-' },
 ]
 
-function dataText(data: Event['data']): string | undefined {
-  const words = Object.entries(data ?? {}).map(
+function dataText(data: EventDocument['data']): string | undefined {
+  const words = Object.entries(data).map(
     ([name, value]) => `${name}=${typeof value === 'string' ? value : JSON.stringify(value)}`,
   )
   return words.length === 0 ? undefined : printable(words.join(' '))
 }
 
 /** Audit events have percent-encoded bounds, and a slow request may have a key. */
-function withKeysDisplayed({ type, data = {} }: Event): Event['data'] {
+function withKeysDisplayed({ type, data }: EventDocument): EventDocument['data'] {
   const { keyEncoding, ...rest } = data
   if (type === 'slow_request' && typeof data.key === 'string')
     return {
@@ -162,7 +154,7 @@ export function addEvents(parent: Command, registry: Registry): void {
         }
         if (session.format === 'csv') throw new UsageError('--follow does not support csv output; use table or json')
         const asLine = session.format === 'table'
-        await follow<Event>(session, `/events${queryOf({ ...filter, format: 'sse' })}`, (event) =>
+        await follow<EventDocument>(session, `/events${queryOf({ ...filter, format: 'sse' })}`, (event) =>
           asLine ? lineOf(event) : JSON.stringify(event),
         )
       }),
@@ -212,7 +204,7 @@ async function rpcStatistics(session: Session, { group, peer, since }: EventsFla
   }
 }
 
-function lineOf(event: Event): string {
+function lineOf(event: EventDocument): string {
   const { ts, level, store, type, group, term, index, peer } = event
   const where = Object.entries({ group, term, index, peer }).flatMap(([name, value]) =>
     value === undefined ? [] : [`${name}=${value}`],

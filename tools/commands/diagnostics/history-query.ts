@@ -31,7 +31,7 @@ export function queryOf(parameters: Readonly<Record<string, string | undefined>>
   return words.length === 0 ? '' : `?${words.join('&')}`
 }
 
-/** Warns about stores missing from a cluster-wide result. Older gateways return only local data and no such list. */
+/** Warns about stores missing from a cluster-wide result. */
 export async function warnAboutMissingStores(
   session: Session,
   missing: readonly MissingStoreDocument[] = [],

@@ -23,7 +23,6 @@ import {
   write,
   writeOrEnd,
 } from '../../cli/index.ts'
-import type { Older } from '../../cli/older.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 
 interface TopFlags {
@@ -41,7 +40,7 @@ type Loaded = Store | Shard
 
 export interface Sample {
   readonly ts: string
-  readonly status: Older<Pick<StatusDocument, 'health' | 'ok' | 'next'>, 'next'>
+  readonly status: Pick<StatusDocument, 'health' | 'ok' | 'next'>
   readonly stores: readonly Store[]
   readonly shards: readonly Shard[]
 }

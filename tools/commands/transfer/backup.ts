@@ -68,7 +68,7 @@ export function addBackup(parent: Command, registry: Registry): void {
     .description('create a point-in-time backup')
     .argument('<dir>', 'a directory or s3://BUCKET/PREFIX; each backup gets its own subdirectory')
     .option('--rate <bytes>', 'maximum bytes read per second, such as 100MiB (default: adapt to the load)')
-    .option('--format <format>', 'ndjson, or binary, which is faster and needs release 0.3.0 to restore', 'ndjson')
+    .option('--format <format>', 'ndjson, or binary, which is faster', 'ndjson')
     .option('--concurrency <n>', 'key ranges copied in parallel', CONCURRENCY_DEFAULT)
     .option('--keep <n>', 'after a successful backup, delete all but the newest n')
     .option('--every <interval>', 'keep running and back up at this interval, such as 30m, 6h or 1d')

@@ -22,10 +22,10 @@ import {
 } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
 import { mismatchesOf, writeBatch, writeBytes } from '../../transfer/batches.ts'
-import { Ingester } from '../../transfer/bulk/ingester.ts'
+import { ingestPuts } from '../../transfer/bulk/ingest.ts'
 import { presplit, SHARD_BYTES } from '../../transfer/bulk/presplit.ts'
 import { type Rebuild, warnAboutCollections } from '../../transfer/collections/rebuild-warning.ts'
-import { checkpointIds, isReplaced } from '../../transfer/identity.ts'
+import { clusterIdsWithRetries, isReplaced } from '../../transfer/identity.ts'
 import { type Checkpoint, CheckpointFile } from '../../transfer/import/checkpoint.ts'
 import { type Exporter, entriesOf, exporterOf } from '../../transfer/import/json-export.ts'
 import { KeySample } from '../../transfer/import/key-sample.ts'
@@ -212,7 +212,7 @@ async function importFile(session: Session, file: string, options: ImportOptions
   const size = await sizeOf(file)
   const checkpoint = new CheckpointFile(file, size, session.context.env)
   const saved = await checkpoint.read()
-  if (saved !== undefined && isReplaced({ ids: saved.cluster }, { ids: await checkpointIds(session) })) {
+  if (saved !== undefined && isReplaced({ ids: saved.cluster }, { ids: await clusterIdsWithRetries(session) })) {
     const message = `the interrupted import of ${file} wrote to a different cluster; nothing was stored`
     throw new CliError(
       EXIT.precondition,
@@ -225,7 +225,7 @@ async function importFile(session: Session, file: string, options: ImportOptions
   if (saved?.cluster.length === 0 && options.isResumed)
     await write(
       session.context.stderr,
-      `warning: the checkpoint of an earlier release names no cluster; its first ${saved.lines} lines are assumed to be in this one\n`,
+      `warning: the checkpoint names no cluster; its first ${saved.lines} lines are assumed to be in this one\n`,
     )
   if (saved !== undefined && (!options.isResumed || (saved.ifAbsent && !options.ifAbsent))) {
     const percent = Math.floor((100 * saved.offset) / Math.max(1, size))
@@ -250,7 +250,7 @@ async function importFile(session: Session, file: string, options: ImportOptions
     if (saved !== undefined)
       await requireSameInput(session, { file, sha256, lines: () => read(start) }, saved, checkpoint.path)
     const sample = await check(session, read(), size)
-    const cluster = await checkpointIds(session)
+    const cluster = await clusterIdsWithRetries(session)
     if (saved === undefined) await presplit(session, sample.cuts())
     const source = { file, lines: read(), size, sha256, checkpoint, exporter, cluster, linesBefore: saved?.lines ?? 0 }
     return await putLines(session, source, options)
@@ -299,18 +299,18 @@ async function putLines(
   let isCheckpointed = checkpoint !== undefined
   // A killed import may have written one batch after its last checkpoint.
   let isCompared = isResumed
-  const ingester = !ifAbsent && (size ?? 0) >= LARGE_FILE_BYTES ? new Ingester(session) : undefined
+  const isIngested = !ifAbsent && (size ?? 0) >= LARGE_FILE_BYTES
   const { CollectionFinder } = await import('../../transfer/collections/finder.ts')
   const collections = new CollectionFinder(session)
   const rebuilds: Rebuild[] = []
   try {
-    for await (const batch of batchesOf(lines, warnOnce(session), ingester && CHUNK_PUTS_MAX)) {
+    for await (const batch of batchesOf(lines, warnOnce(session), isIngested ? CHUNK_PUTS_MAX : undefined)) {
       const occupied = (await collections.find(batch.puts)).flatMap(({ name, isOccupied }) => (isOccupied ? name : []))
       if (occupied.length > 0) await progress.clear()
       rebuilds.push(...(await warnAboutCollections(session, 'import', occupied)))
       const puts = isCompared ? await mismatchesOf(session, batch.puts) : batch.puts
       isCompared = false
-      const written = await (ingester?.writePuts(puts) ?? writeBatch(session, puts, ifAbsent))
+      const written = await (isIngested ? ingestPuts(session, puts) : writeBatch(session, puts, ifAbsent))
       keys += written
       skipped += batch.puts.length - written
       bytes += batch.puts.reduce((sum, put) => sum + writeBytes(put), 0)

@@ -162,7 +162,7 @@ function describe({ created, overwritten, kept, deleted, changed, equal, newer }
 
 function report(session: Session, whole: Result): Promise<void> {
   const { keptDifferentKeys, inconsistentCollections, changedIndexes, changed, equal, newer, ...earlier } = whole
-  // Columns that a release adds go last, so that the others keep their positions in CSV.
+  // New columns go last, so that the others keep their positions in CSV.
   const result = { ...earlier, ...(equal !== undefined && { changed, equal, newer }) } as Result
   const { keys, lost, takenAt, dryRun } = result
   const losses = lost === 0 ? '' : `; ${lost} were corrupt and could not be restored`

@@ -46,8 +46,8 @@ export const TRANSFER_MUTANTS: readonly Mutant[] = [
     id: 'prune the backups of other clusters',
     area: 'transfer',
     file: 'tools/backup/retention.ts',
-    before: ': sharesId(cluster, ids)',
-    after: ': true',
+    before: '!sharesId(older.manifest.cluster ?? [], [...ids])',
+    after: 'false',
     breaks: 'retention deletes only backups of the same cluster',
   },
   {
@@ -104,7 +104,7 @@ export const TRANSFER_MUTANTS: readonly Mutant[] = [
     file: 'tools/transfer/lease-holder.ts',
     before: 'owner && labelOf(owner) === host',
     after: 'owner',
-    breaks: 'a backup that an earlier release resumed keeps its lease',
+    breaks: 'a lease is not judged by the process of a previous holder',
   },
   {
     id: 'prune concurrent backups',

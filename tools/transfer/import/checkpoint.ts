@@ -18,9 +18,9 @@ export interface Checkpoint {
   readonly offset: number
   readonly lines: number
   readonly keys: number
-  /** The ids of the target. Releases before 0.4.0 saved none. */
+  /** The ids of the target. Empty if the stored checkpoint has none. */
   readonly cluster: readonly string[]
-  /** The digest of the input file, and the `--if-absent` flag. Releases before 0.6.0 saved neither. */
+  /** The digest of the input file, and the `--if-absent` flag. A stored checkpoint may lack both. */
   readonly sha256: string | undefined
   readonly ifAbsent: boolean
 }

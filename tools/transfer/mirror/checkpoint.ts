@@ -24,14 +24,12 @@ export interface MirrorState {
   readonly writing: readonly string[]
   /** The revision floor of the target. */
   readonly revisionsAbove: number
-  /** The ids of the source cluster. Absent in checkpoints of release 0.2.0. */
+  /** The ids of the source cluster. A stored checkpoint may lack them. */
   readonly sourceIds?: readonly string[]
 }
 
 interface CheckpointDocument extends MirrorState {
   readonly format: 1
-  /** Makes release 0.2.0 check TTLs when it resumes. Later releases always do. */
-  readonly hasLifetimes: true
   /** A unique id of the process that saved the checkpoint. */
   readonly run: string
   /** Null after a clean stop. */
@@ -175,7 +173,6 @@ export class Checkpoint {
     const savedAt = new Date(clock.wallMs()).toISOString()
     const document: CheckpointDocument = {
       format: 1,
-      hasLifetimes: true,
       run: this.run,
       ...this.#state,
       writer,

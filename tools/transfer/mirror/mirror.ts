@@ -18,11 +18,6 @@ import { TargetGuard } from './target-guard.ts'
 
 const POLL_MS = 50
 const SAMPLE_EVERY_MS = 2_000
-/** How long to wait for an idle watch before requesting its position. */
-const IDLE_MS = 500
-/** The first sweep runs at full speed. Later ones pause after each page and between sweeps. */
-const PAGE_PAUSE_MS = 200
-const SWEEP_PAUSE_MS = 2_000
 const TOLERANCE_MS = 2_000
 
 interface Goal {
@@ -38,11 +33,10 @@ interface Goal {
 class CaughtUp {
   readonly #source: ClusterConnection
   readonly #span: KeySpan
-  #sampling = new AbortController()
+  readonly #sampling = new AbortController()
   #goal: Goal | undefined
   #proven: Goal | undefined
   #isSampling = false
-  #requestedMs = Number.NEGATIVE_INFINITY
   #sampledMs = Number.NEGATIVE_INFINITY
 
   constructor(source: ClusterConnection, span: KeySpan) {
@@ -68,21 +62,14 @@ class CaughtUp {
     this.#sampling.abort()
   }
 
-  /** Records that the target is complete up to `position`. Returns whether to request progress from the watch. */
-  reached(position: string): boolean {
-    const { clock } = this.#source.session.context
-    const nowMs = clock.nowMs()
+  /** Records that the target is complete up to `position`. */
+  reached(position: string): void {
     if (this.#goal !== undefined && tokenReaches(this.#span, position, this.#goal.position)) {
       this.#proven = this.#goal
       this.#goal = undefined
     }
-    if (this.#goal !== undefined) {
-      if (nowMs - Math.max(this.#goal.sampledMs, this.#requestedMs) < IDLE_MS) return false
-      this.#requestedMs = nowMs
-      return true
-    }
-    if (!this.#isSampling && nowMs - this.#sampledMs >= SAMPLE_EVERY_MS) void this.#sample()
-    return false
+    const isDue = this.#source.session.context.clock.nowMs() - this.#sampledMs >= SAMPLE_EVERY_MS
+    if (isDue && this.#goal === undefined && !this.#isSampling) void this.#sample()
   }
 
   /** Discards the samples, because a comparison is running. */
@@ -97,11 +84,11 @@ class CaughtUp {
     const [sampledMs, sampledWallMs] = [clock.nowMs(), clock.wallMs()]
     this.#sampledMs = sampledMs
     try {
-      this.#sampling = new AbortController()
-      const position = await this.#source.position(this.#span, this.#sampling)
+      const position = await this.#source.position(this.#span, this.#sampling.signal)
       this.#goal = { position, sampledMs, sampledWallMs }
       this.#source.markReachable()
     } catch (error) {
+      if (this.#sampling.signal.aborted) return
       if (!(error instanceof CliError)) throw error
       // The engine's own requests report all other errors.
       if (error.exitCode === EXIT.unavailable) this.#source.markUnreachable(error)
@@ -110,36 +97,26 @@ class CaughtUp {
   }
 }
 
-/**
- * Learns the TTLs of the source's keys by scanning them. The scan is repeated only for a source before release 0.4.0,
- * which does not report `touch`.
- */
+/** Learns the TTLs of the source's keys by scanning them once. The change stream reports later changes. */
 class TtlSweep {
-  /** Whether this process has checked the TTL of every key at least once. */
+  /** Whether this process has checked the TTL of every key. */
   hasCompleted = false
   readonly #source: ClusterConnection
-  readonly #span: KeySpan
   readonly #transfer: Transfer
-  #pages: AsyncGenerator<ScanPage> | undefined
-  #nextMs = 0
+  readonly #pages: AsyncGenerator<ScanPage>
 
   constructor(source: ClusterConnection, span: KeySpan, transfer: Transfer) {
     this.#source = source
-    this.#span = span
+    this.#pages = source.scanKeys(span)
     this.#transfer = transfer
   }
 
-  /** Checks one page, if one is due. */
+  /** Checks one page. */
   async step(): Promise<void> {
-    const { clock } = this.#source.session.context
-    if (this.hasCompleted && clock.nowMs() < this.#nextMs) return
-    this.#pages ??= this.#source.scanKeys(this.#span)
     const page = await this.#pages.next()
-    const nowMs = clock.nowMs()
-    this.#nextMs = nowMs + (page.done === true ? SWEEP_PAUSE_MS : PAGE_PAUSE_MS)
+    const nowMs = this.#source.session.context.clock.nowMs()
     if (page.done === true) {
       this.hasCompleted = true
-      this.#pages = undefined
       return
     }
     for (const item of page.value.items) {
@@ -207,7 +184,7 @@ export class Mirror {
       await this.#recordProgress()
       if (transfer.isComparing) continue
       transfer.allowsMassDelete = false
-      if (!this.#sweep.hasCompleted || !this.#source.reportsTouches) await this.#sweep.step()
+      if (!this.#sweep.hasCompleted) await this.#sweep.step()
       if (!wasBusy && this.#sweep.hasCompleted) await sleep(this.#target.session.context.clock, POLL_MS)
     }
     // A switchover follows, so the floor must also exceed those of clusters that were restored since the start.
@@ -247,7 +224,7 @@ export class Mirror {
       await transfer.verifySource()
     const copiedTo = transfer.isComparing ? keyToBase64(transfer.cursor ?? '') : null
     this.#checkpoint.update({ position, copiedTo, sourceIds: transfer.identity.ids })
-    if (isProvable && this.caughtUp.reached(position)) this.#source.requestProgress()
+    if (isProvable) this.caughtUp.reached(position)
     if (tokenRevision(this.#span, position) >= this.#raiseAt) await this.#raiseRevisions()
   }
 

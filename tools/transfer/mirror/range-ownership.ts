@@ -26,7 +26,7 @@ export class RangeOwnership implements Ownership {
 
   async claim(states: readonly KeyState[]): Promise<readonly KeyState[]> {
     await this.#guard.settle()
-    // The read may have seen another client's write before the guard's watch did.
+    // The read may have seen another client's write before the guard's stream did.
     const isChecked = tokenCoverage(this.#span, this.#guard.position ?? '')
     if (states.some(({ key, target }) => target && !isChecked(key, target.revision))) await this.#guard.renew()
     return states
@@ -38,7 +38,7 @@ export class RangeOwnership implements Ownership {
     const writing = writes.map((write) => keyDigest(write.key))
     this.#checkpoint.update({ guard: this.#guard.position ?? null, writing })
     await this.#target.retry(() => this.#checkpoint.save())
-    // Other clients may have written during an outage, while the guard's watch was disconnected.
+    // Other clients may have written during an outage, while the guard's stream was disconnected.
     while (this.#outages !== this.#target.outages) {
       this.#outages = this.#target.outages
       await this.#guard.renew()

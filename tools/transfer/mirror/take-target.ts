@@ -6,6 +6,7 @@ import { utf8Encode } from '../../../src/base/index.ts'
 import type { KeySpan } from '../../../src/protocol/index.ts'
 import { tokenRevision } from '../../../src/router/index.ts'
 import { CliError, displayKey, EXIT, keyOf } from '../../cli/index.ts'
+import { requireSupportedGateway } from '../../cli/release.ts'
 import type { ClusterConnection } from '../cluster-connection.ts'
 import { clusterIds, type Identity, isReplaced } from '../identity.ts'
 import { isUserKey, MIRROR_CHECKPOINTS, spanOf } from '../keys.ts'
@@ -33,7 +34,7 @@ export async function takeTarget({ source, target, prefix }: MirrorPair, replace
   const key = MIRROR_CHECKPOINTS + span.start
   const from = source.session.endpoints
   // Not retried: at startup, a wrong address is more likely than an outage.
-  for (const { session } of [source, target]) await session.getJson('/version')
+  for (const { session } of [source, target]) await requireSupportedGateway(session)
   const stored = await explainingDenial(target, () => readCheckpoint(target, key))
   const known = stored && stateOf(stored.document)
   const identity = await source.retry(async () => ({
@@ -75,8 +76,8 @@ export async function takeTarget({ source, target, prefix }: MirrorPair, replace
 function isSameSource(known: MirrorState, now: Identity, from: readonly string[], span: KeySpan): boolean {
   const { sourceIds: ids = [], position } = known
   if (isReplaced({ ids, revision: tokenRevision(span, position ?? '') }, now)) return false
-  // Release 0.2.0 neither reports nor saves ids, which leaves the address.
-  return (ids.length > 0 && now.ids.length > 0) || known.from.some((endpoint) => from.includes(endpoint))
+  // A checkpoint without ids knows its source only by address.
+  return ids.length > 0 || known.from.some((endpoint) => from.includes(endpoint))
 }
 
 /** Drops the fields that belong to the process that wrote the checkpoint. */

@@ -1,6 +1,6 @@
 /**
- * Detects writes by other clients in the mirror's target. It watches the target, and each change must have the revision
- * of one of the mirror's own writes.
+ * Detects writes by other clients in the mirror's target. It follows the target's changes, and each must have the
+ * revision of one of the mirror's own writes.
  *
  * Before each batch, the mirror waits for the events of the previous one and records the new keys in its checkpoint. A
  * successor can therefore attribute every change, wherever its predecessor stopped.
@@ -27,7 +27,7 @@ export interface GuardOptions {
 }
 
 const POLL_MS = 5
-/** Events normally arrive within milliseconds. After this time, the watch reconnects. */
+/** Events normally arrive within milliseconds. After this time, the stream reconnects. */
 const SILENT_MS = 2_000
 /** The longest delay of a write that the previous process sent before it died. */
 const LATE_MS = 30_000
@@ -135,7 +135,7 @@ export class TargetGuard {
 
   #newStream(): KeyStream {
     return new KeyStream(this.#options.target, this.#options.span, (change) => {
-      if (change.isTouch !== true) this.#onChange(change)
+      if (!change.isTouch) this.#onChange(change)
     })
   }
 

@@ -1,7 +1,6 @@
 /** A key range of another Flotilla cluster, as the source of a mirror. */
 import type { Key } from '../../../shard-map/index.ts'
 import type { KeySpan } from '../../../src/protocol/index.ts'
-import { tokenRevision } from '../../../src/router/index.ts'
 import { keyOf, write } from '../../cli/index.ts'
 import type { ClusterConnection } from '../cluster-connection.ts'
 import { clusterIds, type Identity } from '../identity.ts'
@@ -9,10 +8,8 @@ import { KeyStream } from '../key-stream.ts'
 import { isUserKey, keyAfter } from '../keys.ts'
 import { Changes, type Entry, type KeyPage, type Source } from '../source.ts'
 
-/** Backpressure: the watch is not read while this many changed keys are buffered. */
+/** Backpressure: the stream is not read while this many changed keys are buffered. */
 const CHANGED_MAX = 100_000
-/** An idle watch reports progress rarely, but a new connection reports it at once. */
-const IDLE_MS = 500
 
 export class FlotillaSource implements Source {
   readonly name = 'the source cluster'
@@ -30,37 +27,23 @@ export class FlotillaSource implements Source {
     this.position = position
   }
 
-  get reportsTouches(): boolean {
-    return this.#stream?.reportsTouches === true
-  }
-
-  identify(): Promise<Identity> {
-    return this.#cluster.retry(async () => {
-      const ids = await clusterIds(this.#cluster.session)
-      if (ids.length > 0) return { ids }
-      // An older release reports no ids, but the revisions of a new cluster start again from zero.
-      return { ids, revision: tokenRevision(this.#span, await this.#cluster.position(this.#span)) }
-    })
+  async identify(): Promise<Identity> {
+    return { ids: await this.#cluster.retry(() => clusterIds(this.#cluster.session)) }
   }
 
   async changes(): Promise<Changes> {
-    let stream = this.#stream ?? (await this.#watch(this.position))
+    let stream = this.#stream ?? (await this.#follow(this.position))
     stream.check()
     if (stream.isCompacted) {
       const { stderr } = this.#cluster.session.context
       await write(stderr, 'warning: WATCH_COMPACTED: the source no longer has its change history; comparing all keys\n')
-      stream = await this.#watch(undefined)
+      stream = await this.#follow(undefined)
       this.#changes.hasGap = true
     }
     const changes = this.#changes
     this.#changes = new Changes()
     this.position = stream.position
     return changes
-  }
-
-  /** Makes an idle watch report its position. */
-  requestProgress(): void {
-    if (this.#stream !== undefined && this.#stream.silentMs >= IDLE_MS) this.#stream.reconnect()
   }
 
   /** The cursor is the first key that has not been listed. */
@@ -82,7 +65,7 @@ export class FlotillaSource implements Source {
     this.#stream?.close()
   }
 
-  async #watch(from: string | undefined): Promise<KeyStream> {
+  async #follow(from: string | undefined): Promise<KeyStream> {
     this.#stream = new KeyStream(
       this.#cluster,
       this.#span,

@@ -1,6 +1,7 @@
 /**
- * Tracks the shards that must be compared before a scheduler discards one of their replicas: those that release 0.5.0
- * or older has written since their last comparison. An unreachable store is awaited until it is declared down.
+ * Tracks the shards that must be compared before a scheduler discards one of their replicas: those without a time of
+ * their last comparison, whose replicas may differ (docs/internals/leveldb.md). An unreachable store is awaited until it is
+ * declared down.
  */
 import {
   PLACEMENT_SHARD,
@@ -11,13 +12,11 @@ import {
   shardById,
 } from '../../../../shard-map/index.ts'
 import type { DriverTaskContext } from '../../../placement/index.ts'
-import type { NoHashReason } from '../../../protocol/index.ts'
 import type { Comparison } from './comparison.ts'
 
-/** These affect all shards of a store, which are then exempt for `EXEMPT_MS`. */
-const STORE_REASONS: readonly NoHashReason[] = ['upgrade-required', 'busy']
+/** The shards of a busy store are exempt for this long. */
 const EXEMPT_MS = 15_000
-/** So is a store that sends heartbeats but has responded to no comparison for this long. It is never declared down. */
+/** So are those of a store that sends heartbeats but has responded to no comparison for this long. It is never declared down. */
 const SILENT_MS_MAX = 120_000
 /** The limit for attempts that fail for other reasons. */
 const ATTEMPTS_MAX = 3
@@ -67,7 +66,7 @@ export class FirstChecks {
     if (!this.#requested.has(id)) return
     const missing = skipped.filter(({ store }) => !this.#isDown(store))
     const unable = missing.filter(({ store, reason }) =>
-      reason === 'unreachable' ? this.#recordSilence(store) >= SILENT_MS_MAX : STORE_REASONS.includes(reason),
+      reason === 'unreachable' ? this.#recordSilence(store) >= SILENT_MS_MAX : reason === 'busy',
     )
     for (const { store } of unable) this.#exemptUntilMs.set(store, this.#context.clock.nowMs() + EXEMPT_MS)
     if (unable.length > 0 || missing.some(({ reason }) => reason === 'unreachable')) return

@@ -10,7 +10,6 @@ import {
   type CompareResult,
   type CompareStep,
   checkpointCommand,
-  isFromOlderStore,
   type NoHashReason,
   type ReplicaHash,
   type Reply,
@@ -121,9 +120,7 @@ export class Round {
     const reply = await new Promise<Reply | undefined>((done) =>
       calls.callStore(store, { kind: 'compare', checkpoint, step }, CALL_TIMEOUT_MS, done),
     )
-    if (reply?.kind === 'compare') return reply.result
-    const isOlder = reply?.kind === 'error' && isFromOlderStore(reply.error)
-    return { what: 'none', reason: isOlder ? 'upgrade-required' : 'unreachable' }
+    return reply?.kind === 'compare' ? reply.result : { what: 'none', reason: 'unreachable' }
   }
 
   #pause(): Promise<void> {

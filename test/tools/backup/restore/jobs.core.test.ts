@@ -80,7 +80,6 @@ test('a lost response does not repeat a completed job', async (t) => {
   for (const [mode, problem] of [
     ['--if-absent', undefined],
     ['--overwrite', { status: 503, code: 'NOT_READY', retryable: true }],
-    ['--if-absent', { status: 400, code: 'INVALID_ARGUMENT' }],
   ] as const) {
     let handled = 0
     let attempts = 0
@@ -96,9 +95,8 @@ test('a lost response does not repeat a completed job', async (t) => {
     })
     await clear()
     const restored = flotilla('restore', '-e', proxy.url, '--prefix', 't/', mode)
-    // If the cluster rejects idempotency keys, the restore fails instead of retrying.
-    await (problem?.status === 400 ? assert.rejects(restored) : restored)
+    await restored
     assert.equal(handled, 2, mode)
-    assert.equal(attempts, problem?.status === 503 ? 3 : 2)
+    assert.equal(attempts, problem === undefined ? 2 : 3)
   }
 })

@@ -5,7 +5,6 @@ import { latenciesOf } from '../../../../tools/cli/percentiles.ts'
 import { finding } from '../../../../tools/commands/check/check-finding.ts'
 import { evaluatePerformance } from '../../../../tools/commands/check/check-perf.ts'
 import { coverageProblems } from '../../../../tools/commands/check/check-ranges.ts'
-import { differencesOf } from '../../../../tools/commands/check/consistency-scan.ts'
 import { DifferenceSummary } from '../../../../tools/commands/check/difference-summary.ts'
 import { sendJson, sendProblem, startFakeGateway } from '../../../support/cli/fake-gateway.ts'
 import { run } from '../../../support/cli/run.ts'
@@ -73,41 +72,6 @@ test('ranges: retries a quick failure and a changed map, but not a timeout', asy
   assert.equal((await checkWithFault(t, 10, false))[1], 'true,agreement,3 stores have the same map')
   assert.deepEqual(await checkWithFault(t, 10_000, false), [1, 'false,agreement,s2: no response'])
   assert.deepEqual(await checkWithFault(t, 10_000, true), [2, 'false,agreement,s2: no response'])
-})
-
-test('consistency: a scan needs a lost store only until its replicas have been replaced', async (t) => {
-  const [s1, s2] = [await startFakeGateway(), await startFakeGateway()]
-  t.after(() => s1.close())
-  await s2.close()
-  const stores = Object.entries({ s1, s2 }).map(([id, { endpoint }]) => ({ id, address: new URL(endpoint).host }))
-  const checkWithReplicasOn = (...ids: string[]) => {
-    s1.misbehaviour = ({ url }, response) => {
-      if (!url?.startsWith('/admin/')) return false
-      if (/(comparisons|consistency)$/.test(url)) sendProblem(response, 404, 'ROUTE_NOT_FOUND', 'an older gateway')
-      else
-        sendJson(response, 200, {
-          stores,
-          shard: { id: 2 },
-          shards: [{ replicas: ids.map((store) => ({ store })) }],
-          next: null,
-        })
-      return true
-    }
-    return run(['-e', s1.endpoint, 'check', 'consistency'])
-  }
-  assert.equal((await checkWithReplicasOn('s1', 's2')).exitCode, 5)
-  assert.equal((await checkWithReplicasOn('s1')).exitCode, 0)
-})
-
-test('consistency: reports differing values, differing revisions and missing keys', () => {
-  const members = ['s1', 's2'].map((store) => ({ store, endpoint: '' }))
-  const described = (contents: Parameters<typeof differencesOf>[1]) => [...differencesOf(members, contents).values()]
-  const entry = { key: 'k', value: 'v', encoding: 'utf8', revision: 7 } as const
-  assert.deepEqual(described([[entry], [entry]]), [])
-  assert.deepEqual(described([[entry], []]), ['k: s1 has revision 7, s2 lacks the key'])
-  assert.deepEqual(described([[entry], [{ ...entry, revision: 8 }]]), ['k: s1 has revision 7, s2 has revision 8'])
-  assert.equal(described([[entry], [{ ...entry, value: 'w' }]]).length, 1)
-  assert.equal(described([[entry], [{ ...entry, keyEncoding: 'base64' }]]).length, 2)
 })
 
 test('consistency: a differing value is not hidden by records that differ only in their revision', () => {

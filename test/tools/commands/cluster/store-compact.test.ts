@@ -1,7 +1,7 @@
 /** The requests and exit codes of `flotilla store compact`. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { sendJson, sendProblem, startFakeGateway } from '../../../support/cli/fake-gateway.ts'
+import { sendJson, startFakeGateway } from '../../../support/cli/fake-gateway.ts'
 import { run } from '../../../support/cli/run.ts'
 
 const CASES = [
@@ -10,7 +10,6 @@ const CASES = [
   [' --wait', ['running', 'running', 'finished'], 0, /^$/],
   [' --wait', ['running', 'incomplete'], 1, /ABORTED/],
   [' --wait', ['running', 'idle'], 1, /restarted/],
-  ['', ['no route'], 1, /older release/],
 ] as const
 
 for (const [flags, states, exitCode, stderr] of CASES) {
@@ -20,8 +19,7 @@ for (const [flags, states, exitCode, stderr] of CASES) {
     const left = [...states]
     gateway.misbehaviour = (_request, response) => {
       const state = left.shift()
-      if (state === 'no route') sendProblem(response, 404, 'ROUTE_NOT_FOUND', 'there is no such route')
-      else sendJson(response, 200, { store: 's1', state, startedAt: null, bytesBefore: 9, bytes: 1, reason: null })
+      sendJson(response, 200, { store: 's1', state, startedAt: null, bytesBefore: 9, bytes: 1, reason: null })
       return true
     }
     const ran = await run(['-e', gateway.endpoint, ...`store compact s1${flags}`.split(' ')])

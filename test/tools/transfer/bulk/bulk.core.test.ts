@@ -77,7 +77,7 @@ for (const format of ['ndjson', 'binary']) {
   })
 }
 
-test('a backup discards only what its checkpoint lists, and needs no gateway that supports this', async (t) => {
+test('a backup discards only what its checkpoint lists, and continues if that fails', async (t) => {
   const [source, folder] = [await startSource(t), temporaryDirectory(t)]
   const discards: { end: string; saved: string[] }[] = []
   const proxy = await startProxy(t, source, (url) => {
@@ -86,13 +86,42 @@ test('a backup discards only what its checkpoint lists, and needs no gateway tha
     const { files } = JSON.parse(readFileSync(path.join(folder, backup, 'unfinished.json'), 'utf8'))
     const saved = files.map(({ last }: { last: string }) => Buffer.from(last, 'base64').toString('latin1'))
     discards.push({ end: unescape(url.slice(url.indexOf('end=') + 4)), saved })
-    return { problem: { status: 404, code: 'ROUTE_NOT_FOUND' } }
+    return { problem: { status: 503, code: 'NOT_READY' } }
   })
   assert.equal((await flotilla(proxy, 'backup', folder)).keys, 604)
   assert.deepEqual(
     discards.map(({ end, saved }) => saved.includes(end)),
     [true, true],
   )
+})
+
+test('a restore and a mirror wait for a pending cluster format', async (t) => {
+  const [source, target, folder] = [await startFlotilla(t), await startTarget(t), temporaryDirectory(t)]
+  const pending = new Set(['/admin/revisions', '/ingest', '/changes/position', '/changes'])
+  const problem = { status: 503, code: 'NOT_READY', reason: 'format-pending', retryable: true }
+  const proxy = await startProxy(t, target, (url) => pending.delete(url) && { problem })
+  await source.put('a', '1')
+  await flotilla(source, 'backup', folder)
+  await flotilla(proxy, 'restore', folder)
+  await source.put('b', '2')
+  assertExit(await run(['mirror', source.url, proxy.url, '--replace', '--until-caught-up']), 0)
+  assert.deepEqual([[...pending], await target.contents()], [[], { a: '1', b: '2' }])
+})
+
+test('a mirror resumes from a stored checkpoint without cluster ids, unless the source was replaced', async (t) => {
+  const [source, target] = [await startFlotilla(t), await startTarget(t)]
+  const copyWithoutIds = async () => {
+    const { sourceIds: _, ...rest } = JSON.parse((await target.client.text().get('flotilla/mirrors/')) ?? '')
+    await target.put('flotilla/mirrors/', JSON.stringify({ ...rest, hasLifetimes: true }))
+    return await target.copy(source)
+  }
+  await source.put('a', '1')
+  assertExit(await target.copy(source), 0)
+  await source.put('b', '2')
+  assertExit(await copyWithoutIds(), 0)
+  await source.wipe()
+  assertExit(await copyWithoutIds(), 4)
+  assert.deepEqual(await target.contents(), { a: '1', b: '2' })
 })
 
 test('a restore resumes an earlier file although a later one is complete', async (t) => {

@@ -6,12 +6,9 @@ import assert from 'node:assert/strict'
 import { describe, it, type TestContext } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { HttpClient } from '../../../../src/client/index.ts'
-import { CliError, EXIT } from '../../../../tools/cli/index.ts'
 import { poll } from '../../../../tools/dev/cluster/poll.ts'
 import { freePort } from '../../../../tools/dev/cluster/ports.ts'
-import { explainOldGateway } from '../../../../tools/transfer/cluster-connection.ts'
 import type { MirrorLine } from '../../../../tools/transfer/mirror/run-mirror.ts'
-import { sendJson, sendProblem, startFakeGateway } from '../../../support/cli/fake-gateway.ts'
 import { type Ran, run } from '../../../support/cli/run.ts'
 import { type RunningStore, startStore } from '../../../support/cluster/running-store.ts'
 
@@ -247,24 +244,5 @@ describe('a mirror between two stores', { concurrency: true }, () => {
       assert.match(ran.stderr, sentence)
     }
     assert.match(await (await fetch(`${base}/kv?prefix=flotilla/`)).text(), /"items":\[\]/)
-
-    // Imitates a gateway of release 0.1.0.
-    const older = await startFakeGateway()
-    t.after(() => older.close())
-    older.misbehaviour = ({ url }, response) => {
-      if (url === '/version') sendJson(response, 200, { version: '0.1.0' })
-      else if (url === '/batch')
-        sendProblem(response, 400, 'INVALID_ARGUMENT', 'the batch has a field that the batch does not know')
-      else sendProblem(response, 400, 'INVALID_ARGUMENT', 'GET /watch has no query parameter "keys_only"')
-      return true
-    }
-    const refused = await run(['mirror', base, older.endpoint])
-    assert.equal(refused.exitCode, 1)
-    assert.match(refused.stderr, /NOT_READY.*target/)
-    const unlistened = explainOldGateway(
-      new CliError(EXIT.usage, 'INVALID_ARGUMENT', 'GET /watch has no query parameter "keys_only"'),
-      { name: 'source' },
-    )
-    assert.match(unlistened.message, /gateway of the source runs a release before/)
   })
 })
