@@ -189,7 +189,7 @@ const storage = z.strictObject({
   ),
   compression: setting(
     optional(choice('snappy', 'none')),
-    'compression of new LevelDB tables: `snappy` or `none`. If unset, a store compresses if its cluster was bootstrapped by 0.6.0 or later without `none`, or if its directory has been compressed before. Releases up to 0.5.0 refuse such a directory. RocksDB cannot compress. See [deployment.md](../operations/deployment.md#compression)',
+    'compression of new LevelDB tables: `snappy` or `none`. If unset, a store compresses if its cluster recorded compression at the bootstrap, as a new one does without `none`, or if its directory has been compressed before. RocksDB cannot compress. See [deployment.md](../operations/deployment.md#compression)',
   ),
   logDir: setting(
     optionalPath('a directory'),

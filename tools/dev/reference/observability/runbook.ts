@@ -238,7 +238,7 @@ export const RUNBOOK: Readonly<Record<AlertName, Runbook>> = {
     meaning: 'Mixed versions are normal during a rolling upgrade. New features stay disabled until it is complete.',
     steps: [
       'List store versions with `flotilla store ls`. For storeless gateways, use the `flotilla_build_info` metric.',
-      'Upgrade the remaining stores one at a time, as described in [upgrades.md](upgrades.md#restarts-and-upgrades).',
+      'Upgrade the remaining stores one at a time, as described in [upgrades.md](upgrades.md).',
     ],
   },
 }
