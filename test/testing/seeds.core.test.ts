@@ -51,7 +51,7 @@ test('restarts in a scenario end in a format upgrade', async () => {
     const scenario = playScenario(world, { faultMs: 3_000 })
     while (!world.hasFaults) await world.sleep(100)
     for (const store of world.stores) {
-      store.crash('power')
+      world.crash(store, 'power')
       store.start()
     }
     await scenario
