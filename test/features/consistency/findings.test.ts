@@ -47,7 +47,8 @@ test('a finding survives restarts, passes to the children of a split, and is cle
       events.of('inconsistency_cleared').map(({ group }) => group),
       [middle, left, right],
     )
-    assert.equal((await ask<{ changes: unknown[] }>(cluster, { what: 'settings-history' })).changes.length, 1)
+    const { changes } = await ask<{ changes: unknown[] }>(cluster, { what: 'settings-history' })
+    assert.equal(changes.length, 2, 'only the format and the interval')
   })
 })
 
