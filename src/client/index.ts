@@ -9,7 +9,7 @@ export type {
   ShardStatus,
   StoreStatus,
 } from './admin/index.ts'
-export { invalid, invalidArgument, toKey, toList, toRange, toValue } from './arguments.ts'
+export { invalid, invalidArgument, toBytes, toKey, toList, toRange, toValue } from './arguments.ts'
 export type { Backend, CallContext, Operation } from './backend.ts'
 export { checkOptions } from './check-options.ts'
 export { openHttpClient, toGatewayUrls } from './http/connect.ts'
@@ -18,7 +18,6 @@ export { type BulkResult, HttpBackend, HttpClient, type PageRequest } from './ht
 export { problemError, responseError } from './http/requests.ts'
 export { type CommitHooks, leaseOf, snapshotScopeOf, TX_SCOPE, txScopeOf } from './internals.ts'
 export { type ClientScope, clientScopeOf } from './locking/client-scope.ts'
-export { WaitLines } from './locking/fallback/wait-line.ts'
 export { defineMachine, toJsonText } from './machines.ts'
 export { rejectUnknownFields, throwIfAborted, toCallOptions } from './options.ts'
 export type { CallObserver, ObservedCall } from './request-trace.ts'
@@ -63,6 +62,7 @@ export type {
   WriteOptions,
 } from './types.ts'
 export { andThen, type Codec, jsonCodec, keyText } from './views/codecs.ts'
+export { KeyPrefix } from './views/key-prefix.ts'
 export { mapIterator } from './views/map-iterator.ts'
 export type { Schema } from './views/schema.ts'
 export { TxBase } from './views/tx-base.ts'

@@ -16,8 +16,8 @@ export interface Lease {
   readonly revision: number
   /** Stops renewing a lease whose key was deleted by other means. */
   forget(): void
-  /** Sets the listener for a lease that ends after a renewal was rejected with OVERLOADED. Absent in release 0.4.0. */
-  onThrottled?(listener: () => void): void
+  /** Sets the listener for a lease that ends after a renewal was rejected with OVERLOADED. */
+  onThrottled(listener: () => void): void
 }
 
 export interface TxScope {
@@ -38,7 +38,7 @@ export interface SnapshotScope {
 
 /** The transaction without any namespace. */
 export interface CommitHooks extends Tx {
-  /** The `ClientWorld` of the client that runs it. Absent before release 0.7.0. */
+  /** The `ClientWorld` of the client that runs it. */
   readonly owner?: object | undefined
   /** Returns the transaction's request options, with its remaining time. Throws if the deadline has passed. */
   readonly requestOptions: () => RequestOptions

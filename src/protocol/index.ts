@@ -34,6 +34,7 @@ export type { Decoded, DecodeError } from './encoding/decoded.ts'
 export { FieldReader } from './encoding/field-reader.ts'
 export { ERROR_TABLE, type ErrorMeaning, exitCodeOf, isErrorCode } from './errors/error-table.ts'
 export {
+  clientTooOld,
   draining,
   errorValue,
   internal,
@@ -137,9 +138,7 @@ export {
   encodeRequest,
   encodeVouched,
   isLinearizableRead,
-  requestsTtls,
   withTrace,
-  withTtls,
 } from './request-codec.ts'
 export { type Change, ChangeScan, decodeChanges, encodeChange, encodeExpiry } from './watch/change-codec.ts'
 export { InterestIndex } from './watch/interest-index.ts'

@@ -50,16 +50,6 @@ export function isLinearizableRead(request: Request): request is Request & { rea
   return (request.kind === 'get' || request.kind === 'scan') && request.consistency === 'linearizable'
 }
 
-/** Sets whether a read requests remaining TTLs. Other requests are returned unchanged. */
-export function withTtls(request: Request, wanted: boolean): Request {
-  const isRead = request.kind === 'get' || request.kind === 'scan'
-  return !isRead || requestsTtls(request) === wanted ? request : extended(request, { withTtls: wanted })
-}
-
-export function requestsTtls(request: Request): boolean {
-  return (request.kind === 'get' || request.kind === 'scan') && request.withTtls === true
-}
-
 /** Only data requests are traced. */
 export function withTrace(request: Request, trace: TraceContext): Request {
   return request.kind === 'write' || request.kind === 'get' || request.kind === 'scan'

@@ -1,22 +1,17 @@
 import { LIMITS } from '../base/index.ts'
 import { webTimers } from '../client/http/transport/index.ts'
-import { type Bytes, type Client, type RequestOptions, toCallOptions } from '../client/index.ts'
+import type { Bytes, Client, RequestOptions } from '../client/index.ts'
 import { FlotillaError } from '../protocol/error-api/index.ts'
-import { rejectArguments } from './coordination.ts'
-
-/** How long a counter keeps using compare-and-set before it tries `increment` again. */
-const FALLBACK_MS = 10_000
+import { ignoreFailedCondition, rejectArguments } from './coordination.ts'
 
 /**
- * An atomic counter, stored as decimal text. It uses `increment`, or compare-and-set while the cluster is not fully
- * upgraded.
+ * An atomic counter, stored as decimal text.
  * @example
  * const visits = await new Counter(db, 'visits').add(1)
  */
 export class Counter {
   readonly #client: Client
   readonly #key: Bytes
-  #fallbackUntilMs = 0
 
   constructor(client: Client, key: Bytes, ...extra: never[]) {
     rejectArguments('new Counter', extra)
@@ -35,54 +30,31 @@ export class Counter {
    */
   async add(amount = 1, options: RequestOptions = {}): Promise<number> {
     if (!Number.isSafeInteger(amount)) throw new RangeError(`amount must be a safe integer, but is ${amount}`)
-    // Below, an invalid option would be mistaken for the rejection of an older gateway.
-    toCallOptions('increment', options)
     const startedMs = webTimers.nowMs()
-    if (startedMs >= this.#fallbackUntilMs) {
+    for (let request = options; ; request = remaining(options, startedMs)) {
       try {
-        return await this.#client.increment(this.#key, amount, options)
+        return await this.#client.increment(this.#key, amount, request)
       } catch (error) {
         if (!(error instanceof FlotillaError) || error.outcome !== 'none') throw error
         if (error.reason === 'out-of-range') throw new RangeError('the counter must remain a safe integer')
-        if (isUnsupported(error)) this.#fallbackUntilMs = webTimers.nowMs() + FALLBACK_MS
-        // Compare-and-set accepts and normalises other spellings of an integer, such as one with a trailing newline.
-        else if (error.reason !== 'not-an-integer') throw error
+        if (error.reason !== 'not-an-integer') throw error
       }
+      await this.#normalise(options, startedMs)
     }
-    return await this.#compareAndSet(amount, options, startedMs)
   }
 
-  async #compareAndSet(amount: number, options: RequestOptions, startedMs: number): Promise<number> {
-    for (;;) {
-      const entry = await this.#client.getEntry(this.#key, remaining(options, startedMs))
-      const sum = numberOf(entry?.value) + amount
-      if (!Number.isSafeInteger(sum)) throw new RangeError('the counter must remain a safe integer')
-      // `keepTtl` needs the same cluster format as `increment`, so write the remaining TTL back.
-      const ttl = entry?.expiresIn === undefined ? {} : { ttl: Math.max(1, entry.expiresIn) }
-      try {
-        await this.#client.put(this.#key, String(sum), {
-          ...remaining(options, startedMs),
-          ...ttl,
-          ifRevision: entry?.revision ?? 0,
-        })
-        return sum
-      } catch (error) {
-        // Retry after a concurrent update.
-        if (!(error instanceof FlotillaError) || error.code !== 'PRECONDITION_FAILED') throw error
-      }
-    }
+  /** Rewrites a spelling that `increment` rejects, such as one with a trailing newline. The number stays the same. */
+  async #normalise(options: RequestOptions, startedMs: number): Promise<void> {
+    const entry = await this.#client.getEntry(this.#key, remaining(options, startedMs))
+    if (entry === undefined) return
+    const request = { ...remaining(options, startedMs), keepTtl: true, ifRevision: entry.revision }
+    await this.#client.put(this.#key, String(numberOf(entry.value)), request).catch(ignoreFailedCondition)
   }
 }
 
-/** An older gateway rejects the operation as invalid. If an argument really is invalid, the fallback reports it too. */
-export function isUnsupported({ code, reason }: FlotillaError): boolean {
-  return code === 'INVALID_ARGUMENT' || reason === 'upgrade-required' || reason === 'format-pending'
-}
-
-/** Reduces the timeout to the time left, or throws TIMEOUT. An invalid timeout is left for the client to reject. */
+/** Reduces the timeout to the time left, or throws TIMEOUT. */
 function remaining(options: RequestOptions, startedMs: number): RequestOptions {
   const { timeout = LIMITS.requestTimeoutMsDefault } = options
-  if (!(Number.isFinite(timeout) && timeout >= 1 && timeout <= LIMITS.requestTimeoutMsMax)) return options
   const leftMs = startedMs + timeout - webTimers.nowMs()
   if (leftMs >= 1) return { ...options, timeout: leftMs }
   const message = `the counter could not be updated within ${timeout} ms`

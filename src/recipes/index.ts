@@ -1,4 +1,4 @@
-/** The entry point `flotilla/recipes`: collections, queues and coordination primitives that work with any client. */
+/** The entry point `flotilla/recipes`: collections, queues and coordination primitives. */
 export { type CampaignOptions, campaign, leaderOf } from './campaign.ts'
 export { Collection } from './collection/collection.ts'
 export type {
@@ -36,4 +36,4 @@ export type {
   QueueOptions,
   WorkOptions,
 } from './queue/types.ts'
-export { Semaphore, type SemaphoreOptions } from './semaphore.ts'
+export { Semaphore, type SemaphoreOptions } from './semaphore/semaphore.ts'

@@ -9,9 +9,7 @@ import {
   isLinearizableRead,
   type Reply,
   type Request,
-  requestsTtls,
   type Voucher,
-  withTtls,
 } from '../protocol/index.ts'
 import type { RequestFailure, Transport } from '../transport/index.ts'
 
@@ -34,15 +32,10 @@ export interface LocalStore {
   vouch(shard: ShardId): Voucher | undefined
 }
 
-/** After this many reads, extensions are offered again to a store that rejected them, in case it was upgraded. */
-const PLAIN_READS = 10_000
-
 export class Channel {
   readonly #transport: Transport
   readonly #local: LocalStore | undefined
   readonly #anyStore: () => StoreId
-  /** Stores whose release rejects request extensions, and the number of reads until the next try. */
-  readonly #plainReads = new Map<StoreId, number>()
 
   /**
    * Called when a request finds no leader and learns of none that is reachable. If the shard has left all stores that
@@ -127,39 +120,6 @@ export class Channel {
       this.#local.request(request, timeoutMs, done)
       return
     }
-    const isPlain = (request.kind === 'get' || request.kind === 'scan') && this.#isPlain(store)
-    const voucher = isPlain || !isLinearizableRead(request) ? undefined : this.#local?.vouch(request.shard)
-    if (isPlain || (voucher === undefined && !requestsTtls(request))) {
-      this.#send(store, withTtls(request, false), undefined, timeoutMs, congestedTimeoutMs, done)
-      return
-    }
-    this.#send(store, request, voucher, timeoutMs, congestedTimeoutMs, (reply) => {
-      if (typeof reply === 'string' || reply.kind !== 'error' || reply.error.code !== 'INVALID_ARGUMENT') {
-        done(reply)
-        return
-      }
-      this.#plainReads.set(store, PLAIN_READS)
-      this.#send(store, withTtls(request, false), undefined, timeoutMs, congestedTimeoutMs, done)
-    })
-  }
-
-  /** Whether this read must be sent without extensions. */
-  #isPlain(store: StoreId): boolean {
-    if (this.#plainReads.size === 0) return false
-    const left = this.#plainReads.get(store) ?? 0
-    if (left > 1) this.#plainReads.set(store, left - 1)
-    else this.#plainReads.delete(store)
-    return left > 1
-  }
-
-  #send(
-    store: StoreId,
-    request: Request,
-    voucher: Voucher | undefined,
-    timeoutMs: number,
-    congestedTimeoutMs: number,
-    done: (reply: Reply | RequestFailure) => void,
-  ): void {
     if (this.isRetired) {
       void Promise.resolve().then(() => done('closed'))
       return
@@ -179,6 +139,7 @@ export class Channel {
       // An undecodable reply is treated as lost, because the write may have been applied.
       done(reply.ok ? reply.value : 'no-answer')
     }
+    const voucher = isLinearizableRead(request) ? this.#local?.vouch(request.shard) : undefined
     this.#transport.request(store, encodeVouched(request, voucher), timeoutMs, onResponse, congestedTimeoutMs)
   }
 }

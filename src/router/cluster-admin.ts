@@ -268,7 +268,7 @@ export class ClusterAdmin implements AdminRouter {
     return this.#context.refresher.whenKnown(timeoutMs)
   }
 
-  /** Sends a request that older releases do not know. */
+  /** Rejects with the reason `upgrade-required` if the store lacks the request. */
   #queryUpgraded<Kind extends RequestKind>(
     store: StoreId,
     request: RequestOf<Kind>,

@@ -104,7 +104,7 @@ export class ClusterFollower {
     return stores.length === 0 ? !isOutnumbered : sharesIncarnation(stores, members)
   }
 
-  /** Stores of earlier releases send no beacons. Other clusters send a bound client no frames. */
+  /** Any frame counts, because a beacon can be lost and other clusters send a bound client none. */
   #isOwnActive(): boolean {
     const { transport, map } = this.#options
     return map().stores.some(({ id }) => transport.lastFrameMs(id) >= this.#queriedMs && !transport.isAbsent(id))

@@ -5,7 +5,7 @@
  */
 import type { StoreId } from '../../shard-map/index.ts'
 import { contentHash, fnv1a, LIMITS, utf8Encode } from '../base/index.ts'
-import { isQuery } from '../protocol/coordination/index.ts'
+import { isQuery, withoutUpgradeReason } from '../protocol/coordination/index.ts'
 import {
   ANY_STORE,
   type CommandOutcome,
@@ -73,6 +73,7 @@ export class Execution {
     let outcome = await this.#send(undefined)
     if (outcome.kind !== 'no-machine') return outcome
     if (isOperationName(this.#command.machine)) {
+      // The operation is newer than its leader. No other store may run it.
       const message = 'the leader of this lock or queue runs an older release; upgrade that store'
       throw new FlotillaError(this.#retry?.lost ?? errorValue('NOT_READY', message, { reason: 'upgrade-required' }))
     }
@@ -111,8 +112,11 @@ export class Execution {
       retry: this.#retry,
       unserved: { kind: 'execute', outcome: { kind: 'no-machine' } },
     }
-    const { reply } = await route(context, target, until(context, this.#options, this.#deadlineMs))
-    return reply.outcome
+    try {
+      return (await route(context, target, until(context, this.#options, this.#deadlineMs))).reply.outcome
+    } catch (error) {
+      throw error instanceof FlotillaError && isOperationName(machine) ? withoutUpgradeReason(error) : error
+    }
   }
 
   #notFound(): ErrorValue {

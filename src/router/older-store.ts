@@ -1,6 +1,6 @@
 /**
- * A store rejects a request from a newer release with INVALID_ARGUMENT. The request is valid, however, so the router
- * reports NOT_READY and names the store, as an upgraded leader in the same cluster would.
+ * During a rolling upgrade, a store may lack a new request, and rejects it with INVALID_ARGUMENT. The request is valid,
+ * however, so the router reports NOT_READY with the reason `upgrade-required`, and names the store. There is no fallback.
  */
 import type { StoreId } from '../../shard-map/index.ts'
 import { type ErrorValue, errorValue, isFromOlderStore } from '../protocol/index.ts'

@@ -38,7 +38,6 @@ import {
 import {
   type ErrorValue,
   FlotillaError,
-  isFromOlderStore,
   isLinearizableRead,
   isReplyTo,
   type Reply,
@@ -87,7 +86,7 @@ export interface CallTarget<Kind extends RequestKind> {
   readonly retry?: IdempotentRetry | undefined
   /** Sends the request to this store instead of the leader. */
   readonly store?: StoreId | undefined
-  /** The reply to assume if `store` is unreachable, or if the receiver runs a release that lacks the request. */
+  /** The reply to assume if `store` is unreachable. */
   readonly unserved?: ReplyTo<NoInfer<Kind>>
 }
 
@@ -304,9 +303,7 @@ export class RoutedCall<Kind extends RequestKind> {
       this.#deliver(reply, shard, leader)
       return
     }
-    const { unserved } = this.#target
-    if (unserved !== undefined && isFromOlderStore(reply.error)) this.#onReply(unserved, shard, store)
-    else this.#onRejection(reply.error, shard, store)
+    this.#onRejection(reply.error, shard, store)
   }
 
   #deliver(reply: Reply, shard: Shard, store: StoreId): void {
@@ -442,10 +439,11 @@ export class RoutedCall<Kind extends RequestKind> {
           return
         }
         if (error.lock !== undefined) this.#context.resolveConflict(error.lock, clock.nowMs() - this.account.sentMs)
-        if (error.leader !== undefined) {
+        // Only a leader rejects a request for its format. That wait lasts until the deadline.
+        if (error.leader !== undefined || error.reason === 'format-pending') {
           // Stay with this leader, which will recover or redirect. Another store may be dead, causing an unknown
           // outcome.
-          cache.learnLeader(shard.id, error.leader)
+          cache.learnLeader(shard.id, error.leader ?? store)
           this.#leaderlessSinceMs = undefined
           this.#retryAfterBackoff()
           return

@@ -309,11 +309,11 @@ export interface Snapshot {
   /** Rejects with SNAPSHOT_LOST if one of its stores has restarted or released it. */
   getMany(keys: readonly Key[], options: CallOptions): Promise<(Found | undefined)[]>
   scan(request: SnapshotScan, options: CallOptions): Promise<ScanResponse>
-  /** Returns the first chunk of a range, which may be empty. Rejects with NOT_READY if its store is too old. */
+  /** Returns the first chunk of a range, which may be empty. */
   chunk(request: ChunkRequest, options: CallOptions): Promise<ChunkResponse>
   /**
    * Gives up a range, so that the stores need not keep its old values. Later reads that overlap it reject with
-   * SNAPSHOT_LOST. A store before 0.7.0 keeps its part of the range, which then stays readable.
+   * SNAPSHOT_LOST.
    */
   discard(range: KeySpan, options: CallOptions): Promise<void>
   /** Rejects only if `options.authority` does not permit it. */
@@ -363,7 +363,7 @@ export interface Router {
   execute(command: MachineCommand, options: WriteCallOptions): Promise<string>
   /**
    * Runs an operation, or one poll of it, on the lock or queue `target`. Rejects with the reason `upgrade-required` if
-   * its leader runs an older release.
+   * its leader lacks the operation.
    */
   coordinate(name: OperationName, target: Key, fields: object, options: WriteCallOptions): Promise<object>
   scan(request: ScanRequest, options: CallOptions): Promise<ScanResponse>

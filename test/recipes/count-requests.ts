@@ -5,10 +5,6 @@ import { CLIENT_SCOPE } from '../../src/client/locking/client-scope.ts'
 import type { SendOperation } from '../../src/client/locking/leader-operations.ts'
 import { Locks } from '../../src/client/locking/locks.ts'
 
-/** Locks and queues run on the shard's leader. Clients fall back to the client-side protocol on older clusters. */
-export const PROTOCOLS = ['leader', 'client-side'] as const
-export type Protocol = (typeof PROTOCOLS)[number]
-
 const CALLS = [
   'get',
   'getEntry',
@@ -33,11 +29,7 @@ export interface Counted {
   isDead: boolean
 }
 
-/**
- * The wrapper uses only the given protocol, and fails instead of falling back. With `polls: false`, a client-side waiter
- * has no timers, so only a watch event can wake it.
- */
-export function countRequests(db: Client, protocol: Protocol, { polls = true } = {}): Counted {
+export function countRequests(db: Client): Counted {
   const forward = <T>(name: string, call: () => T): T | Promise<never> => {
     if (name !== 'touch') counted.requests++
     return counted.isDead ? new Promise<never>(() => {}) : call()
@@ -45,16 +37,12 @@ export function countRequests(db: Client, protocol: Protocol, { polls = true } =
   const client = Object.fromEntries(
     CALLS.map((name) => [name, (...args: unknown[]) => forward(name, () => Reflect.apply(db[name], db, args))]),
   ) as unknown as Client
-  const scope = clientScopeOf(db)
-  const send: SendOperation = async (name, target, fields, options) =>
-    (await forward(name, () => scope?.locks.leader?.tryCall(name, target, fields as never, options))) ??
-    assert.fail(`the leader must support ${name}`)
-  const locks =
-    protocol === 'leader'
-      ? new Locks(client, webWorld(), send)
-      : new Locks(client, { ...webWorld(), ...(polls ? {} : { awaited: { after: () => ({ cancel() {} }) } }) })
+  const scope = clientScopeOf(db) ?? assert.fail()
+  const send: SendOperation = (name, target, fields, options) =>
+    forward(name, () => scope.locks.leader.call(name, target, fields as never, options))
+  const locks = new Locks(client, webWorld(), send)
   // A queue reaches the leader through the scope of its client.
-  if (protocol === 'leader') Object.assign(client, { [CLIENT_SCOPE]: () => ({ ...scope, locks }) })
+  Object.assign(client, { [CLIENT_SCOPE]: () => ({ ...scope, locks }) })
   client.lock = (key, options) => locks.take(key, options)
   const counted = { client, requests: 0, isDead: false }
   return counted

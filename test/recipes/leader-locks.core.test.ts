@@ -7,10 +7,8 @@ import { openHttpClient } from '../../src/client/index.ts'
 import { connect } from '../../src/index.ts'
 import { encodeLock } from '../../src/protocol/coordination/index.ts'
 import { Queue } from '../../src/recipes/index.ts'
-import { poll } from '../../tools/dev/cluster/poll.ts'
 import { startStore } from '../support/cluster/running-store.ts'
 import { scaled } from '../support/scale.ts'
-import { countRequests } from './count-requests.ts'
 
 const LONG = { ttl: 3600, wait: 120_000 }
 
@@ -131,24 +129,6 @@ test('ifHolding rejects the writes of a revoked holder', async (t) => {
   await db.lock('locks/k', LONG)
   for (const write of writes) await assert.rejects(write(), lost)
   assert.equal(await data.get('n'), 4)
-})
-
-test('a client-side waiter gets its turn among busy callers, and does not disturb readers', async (t) => {
-  await using db = await connect((await startStore(t)).base)
-  const first = await db.lock('k', LONG)
-  let isServed = false
-  const older = countRequests(db, 'client-side').client.lock('k', LONG)
-  await poll('the ticket is stored', 30_000, async () => (await db.count()) === 2)
-  const keys: string[] = []
-  for await (const { key } of db.json().scan()) keys.push(key)
-  assert.deepEqual(keys, ['k'])
-  const busy = Array.from({ length: 10 }, async () => {
-    while (!isServed) await (await db.lock('k', { ...LONG, ttl: 30 })).release()
-  })
-  await first.release()
-  await (await older).release()
-  isServed = true
-  await Promise.all(busy)
 })
 
 test('idle workers leave connections for other calls, and closing the client ends them', async (t) => {

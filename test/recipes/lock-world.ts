@@ -4,6 +4,8 @@
  */
 import { type Clock, type SeededRandom, utf8Encode } from '../../src/base/index.ts'
 import type { Bytes, Client } from '../../src/client/index.ts'
+import type { SendOperation } from '../../src/client/locking/leader-operations.ts'
+import { type Arguments, decodeLock, encodeLock, lockHeld } from '../../src/protocol/coordination/index.ts'
 import { FlotillaError } from '../../src/protocol/index.ts'
 
 interface Planned {
@@ -72,7 +74,21 @@ export class LockWorld {
     return undefined
   }
 
-  store(key: Bytes, value: Uint8Array, ttl: number): number {
+  /** The leader of a lock, without a wait list. As on a real one, a poll renounces the earlier grants of its request. */
+  operate(name: string, key: string, fields: object): object {
+    const { request, holder, ttl, wait, token } = fields as Arguments['locks/acquire'] & Arguments['locks/release']
+    const found = this.find(key)
+    const isOwn =
+      name === 'locks/release' ? found?.revision === token : found && decodeLock(found.value)?.id === request
+    if (isOwn) this.keys.delete(key)
+    if (name !== 'locks/acquire') return {}
+    if (found === undefined || isOwn)
+      return { token: this.#store(key, utf8Encode(encodeLock({ holder, id: String(request) })), ttl), waited: 0 }
+    if (wait === 0) throw lockHeld(key, decodeLock(found.value)?.holder, found.revision)
+    return { retry: true }
+  }
+
+  #store(key: Bytes, value: Uint8Array, ttl: number): number {
     const revision = ++this.#revision
     this.keys.set(textOf(key), { value, revision, dueMs: this.nowMs + (ttl * 1000) / CLUSTER_RATE })
     return revision
@@ -127,40 +143,24 @@ export class LockMachine {
     soon: (run) => void this.#world.plan(0, run),
   }
 
+  readonly send: SendOperation = (name, key, fields) => this.#ask(() => this.#world.operate(name, key, fields))
+
   readonly client = {
-    put: (key: Bytes, value: string, { ttl = 1e9, ifAbsent }: { ttl?: number; ifAbsent?: boolean }) =>
-      this.#ask(true, () => {
-        const there = this.#world.find(key)
-        if (ifAbsent && there !== undefined) throw refused(there.revision)
-        return { revision: this.#world.store(key, utf8Encode(value), ttl) }
-      }),
     touch: (key: Bytes, { ttl, ifRevision }: { ttl: number; ifRevision?: number }) =>
-      this.#ask(true, () => {
+      this.#ask(() => {
         const there = this.#world.find(key)
         if (there === undefined) return false
         if (ifRevision !== undefined && there.revision !== ifRevision) throw refused(there.revision)
         this.#world.keys.set(textOf(key), { ...there, dueMs: this.#world.nowMs + (ttl * 1000) / CLUSTER_RATE })
         return true
       }),
-    getEntry: (key: string) => this.#ask(false, () => this.#world.find(key)),
     del: (key: Bytes, { ifRevision }: { ifRevision?: number }) =>
-      this.#ask(true, () => {
+      this.#ask(() => {
         const there = this.#world.find(key)
         if (ifRevision !== undefined && there?.revision !== ifRevision) throw refused(there?.revision ?? null)
         return this.#world.keys.delete(textOf(key))
       }),
-    keys: ({ start, end }: { start: Bytes; end: Bytes }) => this.#descendingKeys(textOf(start), textOf(end)),
-    // Without watches, waiters have to poll.
-    watch: () => {
-      throw silence(false)
-    },
   } as unknown as Client
-
-  async *#descendingKeys(start: string, end: string): AsyncGenerator<Uint8Array> {
-    const isListed = (key: string): boolean => key >= start && key < end && this.#world.find(key) !== undefined
-    const keys = await this.#ask(false, () => [...this.#world.keys.keys()].filter(isListed))
-    yield* keys.sort().reverse().map(utf8Encode)
-  }
 
   #whenAwake(run: () => void): void {
     if (this.isAwake) run()
@@ -168,12 +168,12 @@ export class LockMachine {
   }
 
   /** `apply` throws to reject the request. */
-  #ask<T>(isWrite: boolean, apply: () => T): Promise<T> {
+  #ask<T>(apply: () => T): Promise<T> {
     const { random, lossPerMille } = this.#world
     const isLost = random.chance(lossPerMille)
     return new Promise((resolve, reject) => {
       this.#world.plan(random.between(1, 300), () => {
-        let end = (): void => reject(silence(isWrite))
+        let end = (): void => reject(silence())
         try {
           const result = apply()
           if (!isLost) end = () => resolve(result)
@@ -196,11 +196,11 @@ function refused(revision: number | null): FlotillaError {
   })
 }
 
-function silence(isWrite: boolean): FlotillaError {
+function silence(): FlotillaError {
   return new FlotillaError({
     code: 'TIMEOUT',
     message: 'no answer',
-    outcome: isWrite ? 'unknown' : 'none',
-    retryable: !isWrite,
+    outcome: 'unknown',
+    retryable: false,
   })
 }

@@ -22,7 +22,11 @@ function holders(world: LockWorld, ...rates: readonly number[]): Holder[] {
     const machine = new LockMachine(world, rate)
     return {
       machine,
-      locks: new Locks(machine.client, { clock: machine.clock, awaited: machine.clock, name: `client ${i}` }),
+      locks: new Locks(
+        machine.client,
+        { clock: machine.clock, awaited: machine.clock, name: `client ${i}` },
+        machine.send,
+      ),
     }
   })
 }
@@ -75,14 +79,13 @@ test('an aborted acquisition leaves no lock, even with a response in flight', as
   assert.equal(world.keys.size, 0)
 })
 
-test('an acquisition with a lost response is adopted, or cleaned up if abandoned', async () => {
+test('an acquisition with a lost response is repeated, or cleaned up if abandoned', async () => {
   const world = new LockWorld(new SeededRandom(3))
   const [one] = holders(world, 1) as [Holder]
   world.lossPerMille = 1_000
   world.plan(900, () => {
     world.lossPerMille = 0
   })
-  // Without a wait, the write is the first request.
   const lock = await take(world, one, { wait: 0 })
   assert.equal(lock.token, world.keys.get('key')?.revision)
   assert.equal(lock.isHeld, true)
@@ -149,6 +152,15 @@ test('a revoked holder does not release the lock of its successor', async () => 
   assert.equal(world.find('key')?.revision, successor.token)
 })
 
+test("releasing the revoked lease of a job does not delete its successor's", async () => {
+  const world = new LockWorld(new SeededRandom(8))
+  const [one, other] = holders(world, 1, 1) as [Holder, Holder]
+  const successor = await take(world, other)
+  const revoked = one.locks.hold('key', TTL, successor.token - 1, world.nowMs)
+  await Promise.all([revoked.release(), world.advance(1_000)])
+  assert.equal(world.find('key')?.revision, successor.token)
+})
+
 test('mutual exclusion holds under random faults', async () => {
   for (let seed = 1; seed <= scaled(5); seed++) {
     const random = new SeededRandom(seed)
@@ -174,7 +186,7 @@ test('mutual exclusion holds under random faults', async () => {
       const told = having.filter(([{ machine }, { signal }]) => !signal.aborted && machine.awakeForMs > LOOK_MS)
       assert(told.length <= 1, `seed ${seed}: ${told.length} were not told at ${world.nowMs}`)
     }
-    // Paused waiters hold up the line, so some seeds need longer for enough handoffs.
+    // Some seeds need longer for enough handoffs.
     for (let i = 0; i < 60 || (taken <= 5 && i < 240); i++) {
       const victim = random.pick(all)?.machine
       if (victim?.isAwake === true && random.chance(250))

@@ -7,7 +7,6 @@ import { Collection, Counter, campaign, leaderOf, Queue, Semaphore } from '../..
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { startStore } from '../support/cluster/running-store.ts'
 import { runScenario, SCENARIO_RESULT } from '../support/collection-scenario.ts'
-import { countRequests } from './count-requests.ts'
 
 const WAIT_MS = 20_000
 /** A holder rightly gives up its lock if it stalls for two thirds of the TTL, which a busy machine must not cause. */
@@ -149,22 +148,6 @@ test('each queue item goes to one worker, and is redelivered if that worker dies
   const given = await queue.push('again').then(() => queue.take({ ttl: 10 }))
   await given?.giveBack()
   assert.equal(text((await queue.take({ ttl: 10 }))?.value), 'again')
-})
-
-test('an item is released immediately if reading, counting or deleting it fails', async () => {
-  const silent = async (): Promise<never> => {
-    throw new FlotillaError({ code: 'TIMEOUT', message: 'nobody answers', outcome: 'unknown', retryable: true })
-  }
-  const without = (name: 'batch' | 'txn'): Client => ({ ...countRequests(db, 'client-side').client, [name]: silent })
-  const queue = new Queue(db, 'letters')
-  await queue.push('letter')
-  for (const name of ['batch', 'txn'] as const)
-    await assert.rejects(new Queue(without(name), 'letters').take({ ttl: 600 }), { code: 'TIMEOUT' })
-  const client = { ...countRequests(db, 'client-side').client }
-  const item = (await new Queue(client, 'letters').take({ ttl: 600 })) ?? assert.fail('nobody can take it')
-  client.txn = silent
-  await assert.rejects(item.done(), { code: 'TIMEOUT' })
-  assert.equal(text((await queue.take({ ttl: 600 }))?.value), 'letter')
 })
 
 test('waiting for a lock on an unreachable cluster reports the cause', async () => {

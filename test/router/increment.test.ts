@@ -121,19 +121,34 @@ testBothClients('increments', {
     )
   },
 
-  async 'a Counter continues from a value with a trailing newline'(db) {
-    await db.put('n', '41\n')
-    assert.equal(await new Counter(db, 'n').add(), 42)
+  async 'a Counter continues from a value with a trailing newline, keeps its TTL and loses no addition'(db) {
+    await db.put('n', '5\n', { ttl: 600 })
+    const sums = await Promise.all([1, 2, 3].map(() => new Counter(db, 'n').add()))
+    assert.deepEqual(sums.sort(), [6, 7, 8])
+    await assertTtl(db, 'n', 600)
   },
 })
+
+test('a Counter does not overwrite an addition that follows its read', (t) =>
+  TestCluster.with({ stores: 1 }, async ({ client }) => {
+    await client.put('n', '5\n')
+    const getEntry = client.getEntry.bind(client)
+    const overtaken = async (key: string) => {
+      const entry = await getEntry(key)
+      await new Counter(client, 'n').add()
+      return entry
+    }
+    t.mock.method(client, 'getEntry', overtaken, { times: 1 })
+    assert.equal(await new Counter(client, 'n').add(), 7)
+  }))
 
 test('the timeout of a Counter covers all retries, and an unknown outcome is not retried', async () => {
   const failing = (error: Partial<FlotillaError>) => () =>
     Promise.reject(new FlotillaError({ code: 'NOT_READY', message: '', outcome: 'none', retryable: false, ...error }))
   const counterAfter = (outcome: 'none' | 'unknown') => {
     const client: Partial<Client> = {
-      increment: failing({ reason: 'format-pending', outcome }),
-      getEntry: async () => undefined,
+      increment: failing({ reason: 'not-an-integer', outcome }),
+      getEntry: async () => ({ key: Uint8Array.of(1), value: Uint8Array.from(Buffer.from('5\n')), revision: 1 }),
       put: failing({ code: 'PRECONDITION_FAILED' }),
     }
     return new Counter(client as Client, 'n')

@@ -1,54 +1,92 @@
-/**
- * What callers hear when the store that is asked runs an older release. `test/process/formats.releases.test.ts` has a
- * real one.
- */
+/** What callers see during a rolling upgrade, when a store lacks a request or its cluster is adopting a format. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { KvMachine } from '../../src/machine/index.ts'
-import { decodeRequest, errorValue } from '../../src/protocol/index.ts'
-import { failure, makeRouter } from './answering.ts'
+import { longPoll } from '../../src/protocol/coordination/index.ts'
+import { decodeRequest, type ErrorValue, errorValue, FlotillaError, type Reply } from '../../src/protocol/index.ts'
+import { unknownCommand } from '../../src/store/replica/errors.ts'
+import { answer, failure, makeRouter } from './answering.ts'
 
 const NONE = { kind: 'none' } as const
 const ALL = { start: '', end: undefined, from: undefined, initial: false, previous: false }
+/** As a leader of 0.7.0 rejects a lock or queue operation. It names no leader. */
+const PENDING = errorValue('NOT_READY', 'its stores are preparing for it', { reason: 'format-pending' })
+const GRANT: Reply = { kind: 'execute', outcome: { kind: 'result', json: '{"token":7}' } }
 
-function refusing(message: string): ReturnType<typeof makeRouter> {
-  return makeRouter(() => ({ kind: 'error', error: errorValue('INVALID_ARGUMENT', message) }))
+function refusing(error: ErrorValue): ReturnType<typeof makeRouter> {
+  return makeRouter(() => ({ kind: 'error', error }))
 }
 
-/** In the words of this release, which will be the older one. */
-function refusalsOfWhatIsNew(): readonly string[] {
+function refusalsOfWhatIsNew(): readonly ErrorValue[] {
   const machine = new KvMachine({ start: '', end: undefined, epoch: { range: 1 } })
   const command = machine.unknown(Buffer.from([77, 0, 0, 0, 0, 1, 0, 0, 1, 2, 3]))
   const request = decodeRequest(Uint8Array.of(1, 100))
-  assert(command !== undefined && !request.ok)
-  return [command, request.error.message]
+  assert(command !== undefined && !request.ok && request.error.reason !== undefined, 'both must be unknown')
+  return [unknownCommand(2, command), errorValue('INVALID_ARGUMENT', 'any text', { reason: request.error.reason })]
 }
 
 test('a store that does not know a write or a watch is named, and the caller may try again', async () => {
-  for (const message of refusalsOfWhatIsNew()) {
-    const { router, clock } = refusing(message)
+  for (const refusal of refusalsOfWhatIsNew()) {
+    const { router, clock } = refusing(refusal)
     const write = await failure(clock, router.put('a', new Uint8Array(1), NONE, {}))
     const watch = await failure(clock, router.watch(ALL, { timeoutMs: 1_000 }).next())
     for (const { error } of [write, watch]) {
-      assert.deepEqual([error.code, error.outcome, error.retryable], ['NOT_READY', 'none', true], message)
-      assert.equal(error.reason, 'upgrade-required')
-      // Released command lines match this fragment.
+      const { code, reason, outcome, retryable } = error
+      assert.deepEqual([code, reason, outcome, retryable], ['NOT_READY', 'upgrade-required', 'none', true])
       assert.match(error.message, /s1 .*older release/)
     }
   }
 })
 
 test('a request that is wrong in every release is still called invalid', async () => {
-  const { router, clock } = refusing('the request cannot be read: damaged write')
+  const { router, clock } = refusing(errorValue('INVALID_ARGUMENT', 'the request cannot be read: damaged write'))
   const { error } = await failure(clock, router.put('a', new Uint8Array(1), NONE, {}))
   assert.deepEqual([error.code, error.retryable], ['INVALID_ARGUMENT', false])
 })
 
-test('the reason identifies an outdated store regardless of its message', async () => {
-  const request = decodeRequest(Uint8Array.of(1, 100))
-  assert(!request.ok && request.error.reason !== undefined)
-  const rejection = errorValue('INVALID_ARGUMENT', 'any text', { reason: request.error.reason })
-  const { router, clock } = makeRouter(() => ({ kind: 'error', error: rejection }))
-  const { error } = await failure(clock, router.put('a', new Uint8Array(1), NONE, {}))
-  assert.deepEqual([error.code, error.reason, error.retryable], ['NOT_READY', 'upgrade-required', true])
+test('a queue operation that its leader lacks goes to no other store', async () => {
+  let requests = 0
+  const { router, clock } = makeRouter(() => {
+    requests++
+    return { kind: 'execute', outcome: { kind: 'no-machine' } }
+  })
+  const { error } = await failure(clock, router.coordinate('queues/time', 'q', {}, {}))
+  assert.deepEqual([error.code, error.reason, requests], ['NOT_READY', 'upgrade-required', 1])
+})
+
+test('a lock waits for a pending format until its deadline', async () => {
+  const { router, clock } = makeRouter(
+    (): Reply => (clock.nowMs() < readyMs ? { kind: 'error', error: PENDING } : GRANT),
+  )
+  const readyMs: number = clock.nowMs() + 9_000
+  const acquiring = router.coordinate('locks/acquire', 'k', { ttl: 5, request: 'r' }, { timeoutMs: 10_000 })
+  assert.deepEqual(await answer(clock, acquiring), { token: 7 })
+})
+
+test('a failed lock or queue operation has no reason that sends a client of 0.7.0 to its own protocol', async () => {
+  for (const reason of ['format-pending', 'upgrade-required'] as const) {
+    const { router, clock } = refusing({ ...PENDING, reason })
+    const { error } = await failure(clock, router.coordinate('queues/push', 'q', { value: '' }, { timeoutMs: 1_000 }))
+    assert.deepEqual([error.code, error.reason, error.outcome], ['NOT_READY', undefined, 'none'])
+    assert.equal(error.message, PENDING.message)
+  }
+})
+
+test('a short wait gives a leader that is not ready the whole timeout, and no more', async () => {
+  const acquire = (readyMs: number) => {
+    let nowMs = 0
+    return longPoll({
+      waitMs: 50,
+      timeoutMs: 10_000,
+      nowMs: () => nowMs,
+      pause: async () => {},
+      send: async (_, limitMs) => {
+        nowMs += limitMs
+        if (nowMs < readyMs) throw new FlotillaError(PENDING)
+        return { token: 7, waited: 0 }
+      },
+    })
+  }
+  assert.deepEqual((await acquire(9_000)).result, { token: 7, waited: 0 })
+  await assert.rejects(acquire(10_100), { code: 'NOT_READY', outcome: 'none' })
 })

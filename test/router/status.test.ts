@@ -14,13 +14,11 @@ const SHARD: Shard = {
   replicas: ['s1', 's2', 's3'].map((store, i) => ({ id: 10 + i, store, role: 'voter' })),
 }
 
-/** The reply of a store that leads `SHARD`. Older releases ignore `leadersOnly`. */
-function leaderReply(leader: string, term: number, isOlder: boolean): Reply {
+/** The reply of a store that leads `SHARD`. */
+function leaderReply(term: number): Reply {
   const usage = { bytes: 0, load: LOAD, isSized: true }
   const store = { ...usage, info: INFO, replicas: 1, leaders: 1, lag: {}, uptimeSeconds: 1, notReady: [] }
-  if (!isOlder) return { kind: 'describe', store, shards: [], terms: [{ shard: SHARD.id, term }] }
-  const state = { commitIndex: 1, appliedIndex: 1, replicas: [], keys: 0, absorbed: [], merging: undefined }
-  return { kind: 'describe', store, shards: [{ ...usage, ...state, shard: SHARD, leader, term }] }
+  return { kind: 'describe', store, shards: [], terms: [{ shard: SHARD.id, term }] }
 }
 
 function statusReply(request: Request, map: ShardMap, leaders = {}): Reply {
@@ -29,18 +27,16 @@ function statusReply(request: Request, map: ShardMap, leaders = {}): Reply {
   return { kind: 'placement-status', status: { term: 1, leader: 's1', map: sent, leaders, stores: [] } }
 }
 
-for (const older of ['s1', 's2']) {
-  test(`the leader with the highest term is reported when ${older} runs an older release`, async () => {
-    const requests: Request[] = []
-    const { router, clock } = makeRouter((request, to) => {
-      requests.push(request)
-      return leaderReply(to, to === 's2' ? 8 : 7, to === older)
-    })
-    const [found] = await answer(clock, router.admin.findLeaders([SHARD]))
-    assert.equal(found?.leader, 's2')
-    assert.deepEqual(requests, Array(3).fill({ kind: 'describe', shards: [SHARD.id], leadersOnly: true }))
+test('the leader with the highest term is reported', async () => {
+  const requests: Request[] = []
+  const { router, clock } = makeRouter((request, to) => {
+    requests.push(request)
+    return leaderReply(to === 's2' ? 8 : 7)
   })
-}
+  const [found] = await answer(clock, router.admin.findLeaders([SHARD]))
+  assert.equal(found?.leader, 's2')
+  assert.deepEqual(requests, Array(3).fill({ kind: 'describe', shards: [SHARD.id], leadersOnly: true }))
+})
 
 test('a placement status without a map still updates the cached leaders', async () => {
   let leader = 's2'
@@ -48,7 +44,7 @@ test('a placement status without a map still updates the cached leaders', async 
   const { router, clock } = makeRouter((request, to) => {
     if (request.kind !== 'describe') return statusReply(request, MAP, { [SHARD.id]: leader })
     queried.push(to)
-    return leaderReply(to, 1, false)
+    return leaderReply(1)
   })
   await answer(clock, router.admin.placementStatus())
   leader = 's3'

@@ -3,19 +3,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { decodeRequest, encodeReply, type Reply, type Request } from '../../src/protocol/index.ts'
 import { Channel } from '../../src/router/channel.ts'
-import type { RequestFailure, Transport } from '../../src/transport/index.ts'
+import type { Transport } from '../../src/transport/index.ts'
 
 const GET: Request = { kind: 'get', shard: 5, rangeEpoch: 1, consistency: 'linearizable', keys: ['k'] }
-const REFUSAL: Reply = {
-  kind: 'error',
-  error: { code: 'INVALID_ARGUMENT', message: 'cannot be read', outcome: 'none', retryable: false },
-}
 
 class Bench {
   readonly sent: Request[] = []
-  readonly answers: (Reply | RequestFailure)[] = []
   term = 7
-  refusesVouchers = false
   readonly channel: Channel
 
   constructor() {
@@ -25,8 +19,7 @@ class Bench {
         const decoded = decodeRequest(body)
         assert(decoded.ok)
         this.sent.push(decoded.value)
-        const isVouched = decoded.value.kind === 'get' && decoded.value.voucher !== undefined
-        done(encodeReply(isVouched && this.refusesVouchers ? REFUSAL : { kind: 'done' }))
+        done(encodeReply({ kind: 'done' }))
       },
     } as unknown as Transport
     const local = {
@@ -44,7 +37,7 @@ class Bench {
 
   ask(store: string, request: Request): Request[] {
     this.sent.length = 0
-    this.channel.request(store, request, 1_000, (answer) => this.answers.push(answer))
+    this.channel.request(store, request, 1_000, () => {})
     return [...this.sent]
   }
 }
@@ -70,18 +63,4 @@ test('stale reads, writes, shards without a replica here and our own store get n
     assert(!('voucher' in sent), request.kind)
   }
   assert.deepEqual(bench.ask('s1', GET), [GET])
-})
-
-test('an older store that rejects a voucher gets requests without one for a while', () => {
-  const bench = new Bench()
-  bench.refusesVouchers = true
-  assert.equal(bench.ask('s2', GET).length, 2)
-  assert.deepEqual(bench.answers, [{ kind: 'done' }])
-  assert.deepEqual(bench.ask('s2', GET), [GET])
-  assert.deepEqual(bench.ask('s3', { ...GET, keys: ['other'] }).length, 2, 'each store for itself')
-  bench.refusesVouchers = false
-  let plainReads = 0
-  while ((bench.ask('s2', GET)[0] as { voucher?: unknown }).voucher === undefined) plainReads++
-  assert(plainReads > 100 && plainReads < 100_000, `${plainReads} reads without`)
-  assert(bench.answers.every((answer) => typeof answer !== 'string' && answer.kind === 'done'))
 })

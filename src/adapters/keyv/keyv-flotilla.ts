@@ -12,7 +12,7 @@ export interface KeyvFlotillaOptions {
   readonly prefix?: string
   /** The separator after the namespace in keyv 6. Defaults to `::`; use `:` to share entries with keyv 5. */
   readonly namespaceSeparator?: ':' | '::'
-  /** Always uses the keys of the 0.3 manual's example adapter. Namespaces may then overlap, so `clear` rejects. */
+  /** Always stores an entry under the prefix and keyv's own key. Namespaces may then overlap, so `clear` rejects. */
   readonly legacyKeys?: boolean
 }
 

@@ -136,24 +136,16 @@ export class RecordIterator<Database> extends AbstractIterator<Database, Uint8Ar
   }
 }
 
-/**
- * Retries while all snapshot slots are in use. Returns undefined if the cluster or gateway does not support snapshots.
- */
-async function takeSnapshot(
-  client: Client,
-  range: KeyRange,
-  signal: AbortSignal | undefined,
-): Promise<Snapshot | undefined> {
+/** Retries while all snapshot slots are in use. */
+async function takeSnapshot(client: Client, range: KeyRange, signal: AbortSignal | undefined): Promise<Snapshot> {
   const options = { ...range, ...(signal === undefined ? {} : { signal }) }
   const untilMs = systemClock.nowMs() + SLOT_WAIT_MS_MAX
   for (;;) {
     try {
       return await client.snapshot(options)
     } catch (error) {
-      if (!(error instanceof FlotillaError)) throw error
-      const { code, retryable } = error
-      if (code === 'ROUTE_NOT_FOUND' || (code === 'NOT_READY' && !retryable)) return undefined
-      if (code !== 'OVERLOADED' || systemClock.nowMs() >= untilMs) throw error
+      const isFull = error instanceof FlotillaError && error.code === 'OVERLOADED'
+      if (!isFull || systemClock.nowMs() >= untilMs) throw error
     }
     await sleep(awaitedTimers, SLOT_RETRY_MS)
   }

@@ -40,9 +40,9 @@ export interface ClusterStatus {
   readonly leaders: Readonly<Record<string, number>>
   readonly operators: { readonly running: number | null }
   readonly placement: { readonly leader: string | null; readonly term: number | null }
-  /** The repair, decommissions and rebalance in progress. Absent before release 0.5.0. */
+  /** The repair, decommissions and rebalance in progress. */
   readonly movements?: readonly Movement[]
-  /** The results of the replica comparisons. Absent before release 0.6.0. */
+  /** The results of the replica comparisons. */
   readonly consistency?: {
     readonly intervalSeconds: number
     readonly oldestCheckAgeSeconds: number | null
@@ -55,7 +55,7 @@ export interface ClusterStatus {
       readonly foundAt: string
     }[]
   }
-  /** The problems behind `health`. Absent before release 0.4.0. */
+  /** The problems behind `health`. */
   readonly findings?: readonly {
     readonly code: string
     readonly severity: 'critical' | 'warning' | 'info'

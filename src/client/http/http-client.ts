@@ -1,4 +1,36 @@
-/** The client over the public HTTP API of one or more gateways. */
+/**
+ * The client over the public HTTP API of one or more gateways. Any gateway may be down, hung or isolated, and a proxy or
+ * the runtime may repeat a request or replace its response. The client must still report each write's outcome truthfully.
+ *
+ * The life of a call:
+ *
+ * 1. `BaseClient` validates it, and `HttpBackend` turns it into the request of one route.
+ * 2. `requests.ts` sends that once or, with an idempotency key, until its outcome is known or its time is up.
+ * 3. `calls/` combines the data requests of a tick into one `POST /calls`, and sends it to the leader's gateway if that
+ *    is known. If a proxy rejects this route, each request uses its own for 30 s. Snapshots, watches and administrative
+ *    requests always do.
+ * 4. `transport/` chooses a gateway. It hedges a read, and sends a write to one gateway that is known to respond.
+ * 5. The response counts only if a gateway sent it for this request (`transport/attribution.ts`). It becomes the
+ *    result, or a `FlotillaError`.
+ *
+ * The client opens connections on demand. Outside browsers, it binds to the first cluster that names itself, and gets a
+ * new backend if another cluster replaces that one (`transport/cluster-binding.ts`). `close` ends the watches, and lets
+ * the calls that were already made finish.
+ *
+ * Invariants:
+ *
+ * - A write is resent only if it certainly had no effect, or has an idempotency key.
+ * - A write fails with the outcome `none` only if it was never sent, or a gateway said so and no other attempt may still
+ *   be applied. No status from a proxy proves that.
+ * - A call's timeout covers its queueing and retries, plus a second for the gateway's verdict. A scan, count or range
+ *   delete has that timeout for each page.
+ * - Lease renewals have a queue of their own, so that stalled calls do not hold them up.
+ * - Every request names the client's release. A call whose route the gateway lacks fails with the reason
+ *   `upgrade-required`, and has no fallback. A gateway rejects a whole list for one unknown route, so a new route must
+ *   stay out of `POST /calls` for one release.
+ *
+ * One request per call would be simpler, but a browser allows only six connections, which stalled calls would occupy.
+ */
 
 import type { Key } from '../../../shard-map/index.ts'
 import {
@@ -68,16 +100,7 @@ export interface HttpClientOptions extends BaseClientOptions {
 
 type Request = Pick<
   CallRequest,
-  | 'isRenewal'
-  | 'isPoll'
-  | 'method'
-  | 'path'
-  | 'headers'
-  | 'body'
-  | 'isWrite'
-  | 'classify'
-  | 'probesRoute'
-  | 'acceptsBytes'
+  'isRenewal' | 'isPoll' | 'method' | 'path' | 'headers' | 'body' | 'isWrite' | 'classify' | 'acceptsBytes'
 >
 
 type BatchFields = Readonly<{ atomic?: boolean; lifetimes?: boolean; snapshot?: string | undefined }>
@@ -131,7 +154,7 @@ export class HttpBackend implements Backend {
   readonly followsOnRejection = true
   readonly #transport: HttpTransport
   readonly #batched: Channel
-  /** For the routes that `POST /calls` does not serve. */
+  /** For the routes that `POST /calls` does not serve in every supported release. */
   readonly #direct: Channel
   readonly #identifiesAttempts: boolean
 
@@ -210,15 +233,7 @@ export class HttpBackend implements Backend {
   async count({ start, end }: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<number> {
     if (end !== undefined && start >= end) return 0
     const path = `/kv?${rangeQuery(start, end)}&count=true&consistency=${call.consistency}`
-    try {
-      return await this.#sumPages({ method: 'GET', path, isWrite: false }, 'count', call)
-    } catch (error) {
-      if (!mayBeOlderGateway(error)) throw error
-      const range = { start, end, reverse: false, limit: Number.POSITIVE_INFINITY, keysOnly: true }
-      let count = 0
-      for await (const page of this.scan(range, call)) count += page.length
-      return count
-    }
+    return await this.#sumPages({ method: 'GET', path, isWrite: false }, 'count', call)
   }
 
   async deleteRange({ start, end }: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<number> {
@@ -226,12 +241,7 @@ export class HttpBackend implements Backend {
     // The audit log groups the requests of a delete by their id.
     const headers = { 'request-id': randomName() }
     const request = { method: 'DELETE', path: `/kv?${rangeQuery(start, end)}`, headers, isWrite: true }
-    try {
-      return await this.#sumPages(request, 'deleted', call)
-    } catch (error) {
-      if (!mayBeOlderGateway(error)) throw error
-      return numberOf((await this.#send(request, call)).response, 'deleted', true)
-    }
+    return await this.#sumPages(request, 'deleted', call)
   }
 
   async batch(
@@ -293,16 +303,10 @@ export class HttpBackend implements Backend {
     const address = name.startsWith('locks/') ? { key: btoa(target) } : { queue: btoa(target) }
     const encoding = name === 'queues/push' ? 'base64' : undefined
     const request = extended(post(`/${name}`, { keyEncoding: 'base64', encoding, ...address, ...fields }, isWrite), {
-      probesRoute: true,
       isPoll: 'wait' in fields && fields.wait !== 0,
       isRenewal: name === 'locks/release',
     })
-    const { response } = await this.#send(request, call, routingKeyOf(name, target)).catch((error: FlotillaError) => {
-      if (error.code !== 'ROUTE_NOT_FOUND' || error.outcome !== 'none') throw error
-      const message = `the gateway runs an older release, which lacks /${name}; upgrade that store`
-      const hint = '`flotilla store ls` shows the release of each store.'
-      throw new FlotillaError({ ...error, code: 'NOT_READY', reason: 'upgrade-required', message, hint })
-    })
+    const { response } = await this.#send(request, call, routingKeyOf(name, target))
     if (response.json === undefined) throw responseError(response, isWrite)
     return response.json
   }
@@ -471,7 +475,7 @@ export class HttpBackend implements Backend {
 function withContext(request: Request, call: CallContext, key?: Key): CallRequest {
   const { limits, traceparent, idempotencyKey, consistency } = call
   const { timeoutMs = LIMITS.requestTimeoutMsDefault, signal } = limits
-  const { method, path, body, isWrite, classify, isRenewal, isPoll, probesRoute, acceptsBytes } = request
+  const { method, path, body, isWrite, classify, isRenewal, isPoll, acceptsBytes } = request
   let { headers } = request
   // A malformed traceparent is dropped, because it may not be a valid header value.
   if (traceparent !== undefined && parseTraceParent(traceparent) !== undefined) headers = { traceparent, ...headers }
@@ -487,7 +491,6 @@ function withContext(request: Request, call: CallContext, key?: Key): CallReques
     classify,
     isRenewal,
     isPoll,
-    probesRoute,
     acceptsBytes,
     routingKey,
     timeoutMs,
@@ -512,11 +515,6 @@ function classifyBatch({ json }: HttpResponse): Verdict {
 function unwrap(result: BatchResult): Success {
   if (!result.ok) throw result.error
   return result
-}
-
-/** Gateways up to 0.2.0 reject the query parameters `count` and `partial`. */
-function mayBeOlderGateway(error: unknown): boolean {
-  return error instanceof FlotillaError && error.code === 'INVALID_ARGUMENT' && error.outcome === 'none'
 }
 
 function numberOf(response: HttpResponse, field: string, isWrite: boolean): number {

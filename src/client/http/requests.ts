@@ -4,7 +4,14 @@ import { extended, sleep } from '../../base/index.ts'
 import { isSingleUseKey } from '../../protocol/calls/index.ts'
 import { type ErrorCode, type ErrorValue, FlotillaError, needsUpgrade } from '../../protocol/error-api/index.ts'
 import type { CallRequest } from './calls/index.ts'
-import { type HttpResponse, type HttpTransport, isUnavailable, NoResponseError, webTimers } from './transport/index.ts'
+import {
+  type HttpResponse,
+  type HttpTransport,
+  isUnavailable,
+  lacksRoute,
+  NoResponseError,
+  webTimers,
+} from './transport/index.ts'
 
 export interface Reply {
   readonly response: HttpResponse
@@ -85,6 +92,7 @@ export function toFailure(error: unknown): FlotillaError {
 
 function failureOf({ transport }: Channel, request: CallRequest, result: HttpResponse | FlotillaError): FlotillaError {
   if (result instanceof FlotillaError) return result
+  if (lacksRoute(request, result)) return upgradeRequired(result)
   const error = responseError(result, request.isWrite)
   if (!(request.isWrite && transport.wire.repeatsRequests)) return error
   if (result.status === KEY_REUSED_STATUS && error.code === 'IDEMPOTENCY_KEY_REUSED') {
@@ -97,6 +105,18 @@ function failureOf({ transport }: Channel, request: CallRequest, result: HttpRes
   // The credentials may have expired between the runtime's attempts.
   const isDenied = result.status === 401 || (result.status === 403 && result.problem === undefined)
   return isDenied && transport.wasAuthorised ? withUnknownOutcome(error) : afterPossibleRepeat(error, result.status)
+}
+
+/** The client's routes are all valid, so the gateway has not been upgraded yet. */
+function upgradeRequired({ endpoint }: HttpResponse): FlotillaError {
+  return new FlotillaError({
+    code: 'NOT_READY',
+    reason: 'upgrade-required',
+    message: `the gateway ${endpoint} runs an older release, which lacks this call; upgrade that gateway`,
+    hint: 'upgrade stores and gateways before their clients',
+    outcome: 'none',
+    retryable: true,
+  })
 }
 
 /** A rejection that did not reach the deduplication records may be the response to the runtime's second attempt. */

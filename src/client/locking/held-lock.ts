@@ -16,7 +16,7 @@ export interface HeldLockOptions {
   readonly client: Client
   readonly key: Bytes
   readonly timers: CleanUpTimers
-  /** Releases the lock through its leader. Resolves with undefined if the key has to be deleted instead. */
+  /** Releases the lock through its leader. A job's lease has none, and is released by deleting its key. */
   readonly handOver?: ((timeout: number) => Promise<unknown>) | undefined
   readonly ttlSeconds: number
   /** The revision of the write that acquired the lock. */
@@ -160,8 +160,7 @@ export class HeldLock implements Lock {
     this.end('it was released')
     const { client, key, timers, ttlSeconds, handOver, isClusterReplaced } = this.#options
     const release = async (timeout: number) =>
-      isClusterReplaced() ||
-      ((await handOver?.(timeout)) ?? (await client.del(key, { ifRevision: this.token, timeout })))
+      isClusterReplaced() || (await (handOver?.(timeout) ?? client.del(key, { ifRevision: this.token, timeout })))
     await cleanUp(timers, ttlSeconds, release)
   }
 }

@@ -1,4 +1,4 @@
-/** Sends lock and queue operations to their leaders, and detects clusters that lack them. */
+/** Sends lock and queue operations to their leaders, and withdraws the waits that their callers give up. */
 import type { Key } from '../../../shard-map/index.ts'
 import { Cancellation, LIMITS, onAbort, sleep } from '../../base/index.ts'
 import {
@@ -9,7 +9,7 @@ import {
   type Results,
   type WaitingName,
 } from '../../protocol/coordination/index.ts'
-import { FlotillaError, needsUpgrade } from '../../protocol/error-api/index.ts'
+import { FlotillaError } from '../../protocol/error-api/index.ts'
 import { clientClosed } from '../arguments.ts'
 import { throwIfAborted } from '../options.ts'
 import type { RepeatableOptions, RequestOptions } from '../types.ts'
@@ -27,8 +27,6 @@ interface Grant<Name extends WaitingName> {
   readonly leaseStartMs: number
 }
 
-/** After this time the leader is tried again, because the cluster may have been upgraded. */
-const FALLBACK_MS = 10_000
 /** A cancelled caller waits this long for its withdrawal, since it may end its process next. */
 const ABANDON_MS = 2_000
 
@@ -38,7 +36,6 @@ export class LeaderOperations {
   readonly #nowMs: () => number
   readonly #waits = new Map<Cancellation, Promise<unknown>>()
   #requests = 0
-  #fallbackUntilMs = Number.NEGATIVE_INFINITY
   #isClosed = false
 
   constructor(send: SendOperation, world: CleanUpTimers & { readonly name: string }, nowMs: () => number) {
@@ -56,24 +53,13 @@ export class LeaderOperations {
     return this.#send(name, target, fields, options) as Promise<Results[Name]>
   }
 
-  /** Resolves with undefined, and has no effect, if the cluster lacks the operation. */
-  async tryCall<Name extends OperationName>(
-    name: Name,
-    target: Key,
-    fields: Arguments[Name],
-    options: RepeatableOptions,
-  ): Promise<Results[Name] | undefined> {
-    return this.#usesFallback ? undefined : await this.call(name, target, fields, options).catch(this.#fallBack)
-  }
-
-  /** Like `tryCall`, for an operation that may wait. If it rejects, any grant is undone. */
+  /** Like `call`, for an operation that may wait. If it rejects, any grant is undone. */
   async wait<Name extends WaitingName>(
     name: Name,
     target: Key,
     fields: Arguments[Name],
     options: RequestOptions,
-  ): Promise<Grant<Name> | undefined> {
-    if (this.#usesFallback) return undefined
+  ): Promise<Grant<Name>> {
     const cancellation = new Cancellation()
     const unsubscribe = onAbort(options.signal, () => cancellation.abort())
     // Both backends need only the `CancelSignal` subset.
@@ -84,7 +70,7 @@ export class LeaderOperations {
     } catch (error) {
       if (this.#isClosed) throw clientClosed()
       throwIfAborted(options.signal)
-      return this.#fallBack(error)
+      throw error
     } finally {
       unsubscribe()
       this.#waits.delete(cancellation)
@@ -95,17 +81,6 @@ export class LeaderOperations {
     this.#isClosed = true
     for (const cancellation of this.#waits.keys()) cancellation.abort()
     return this.#waits.size === 0 ? undefined : Promise.allSettled(this.#waits.values())
-  }
-
-  get #usesFallback(): boolean {
-    return this.#nowMs() < this.#fallbackUntilMs
-  }
-
-  readonly #fallBack = (error: unknown): undefined => {
-    const reason = error instanceof FlotillaError && error.outcome === 'none' ? error.reason : undefined
-    if (!needsUpgrade(reason)) throw error
-    this.#fallbackUntilMs = this.#nowMs() + FALLBACK_MS
-    return undefined
   }
 
   async #poll<Name extends WaitingName>(

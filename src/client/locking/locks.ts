@@ -5,7 +5,6 @@ import { invalidArgument, toKey } from '../arguments.ts'
 import { toCallOptions } from '../options.ts'
 import type { Bytes, Client, Lock, LockOptions } from '../types.ts'
 import type { CleanUpTimers } from './clean-up.ts'
-import { ClientSideLocks } from './fallback/client-side-locks.ts'
 import { HeldLock } from './held-lock.ts'
 import { LeaderOperations, type SendOperation } from './leader-operations.ts'
 
@@ -19,23 +18,20 @@ const POLL_MS = 100
 const WAIT_MS_DEFAULT = 10_000
 
 export class Locks {
-  readonly leader: LeaderOperations | undefined
+  readonly leader: LeaderOperations
   readonly #client: Client
   readonly #world: LocksOptions
-  readonly #fallback: ClientSideLocks
   readonly #suspendAwareClock: SuspendAwareClock
   readonly #held = new Set<HeldLock>()
   #timer: Timer | undefined
   /** Counts the clusters that have been replaced. */
   #replacements = 0
 
-  /** Without `send`, only the client-side protocol is used. */
-  constructor(client: Client, world: LocksOptions, send?: SendOperation) {
+  constructor(client: Client, world: LocksOptions, send: SendOperation) {
     this.#client = client
     this.#world = world
     this.#suspendAwareClock = new SuspendAwareClock(world.clock)
-    this.#fallback = new ClientSideLocks(client, world, this)
-    this.leader = send && new LeaderOperations(send, world, this.nowMs)
+    this.leader = new LeaderOperations(send, world, this.nowMs)
   }
 
   /** Includes time spent suspended. */
@@ -53,13 +49,10 @@ export class Locks {
     if (ttl === undefined)
       throw invalidArgument('a lock must have a ttl: the seconds after which it expires if its holder dies')
     const target = toKey(key)
-    const untilMs = this.nowMs() + wait
     const { leader } = this
-    const grant = await leader?.wait('locks/acquire', target, { ttl, holder: holder?.toWellFormed(), wait }, request)
-    if (grant === undefined)
-      return await this.#fallback.acquire(key, { ...options, wait: Math.max(0, untilMs - this.nowMs()) })
+    const grant = await leader.wait('locks/acquire', target, { ttl, holder: holder?.toWellFormed(), wait }, request)
     const { token } = grant.result
-    const handOver = async (timeout: number) => await leader?.tryCall('locks/release', target, { token }, { timeout })
+    const handOver = (timeout: number) => leader.call('locks/release', target, { token }, { timeout })
     return this.hold(key, ttl, token, grant.leaseStartMs, handOver)
   }
 
@@ -99,7 +92,7 @@ export class Locks {
   /** Marks all locks as lost. If callers were waiting, returns a promise for their withdrawal. */
   close(): Promise<unknown> | undefined {
     for (const lock of [...this.#held]) lock.end('the client is closed')
-    return this.leader?.close()
+    return this.leader.close()
   }
 
   #arm(): void {

@@ -151,7 +151,7 @@ async function decodeResult<Value>(
   }
 }
 
-/** The waiters of semaphores and of older clients are stored as empty keys, which are not application data. */
+/** The waiters of semaphores are stored as empty keys, which are not application data. */
 function isTicket({ key, value }: { readonly key: Uint8Array; readonly value?: Uint8Array }): boolean {
   return !value?.length && key.includes(0) && bytesToLatin1(key).includes(TICKET_PREFIX)
 }

@@ -122,7 +122,7 @@ export async function whole<Content>(content: Promise<Content>): Promise<Content
   }
 }
 
-/** Whether a proxy sent its error page, which it may have fetched from a gateway. Older gateways name no request. */
+/** Whether a proxy sent its error page, which it may have fetched from a gateway. A proxy may drop the label. */
 function isReplaced({ headers }: Response, method: string): boolean {
   return !(headers.get('Flotilla-Request')?.startsWith(`${method} `) ?? headers.has('Request-Id'))
 }

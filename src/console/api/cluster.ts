@@ -31,7 +31,6 @@ export async function allOperators(client: Client): Promise<readonly Operator[]>
 export interface Events {
   readonly events: readonly EventRow[]
   readonly truncated?: boolean
-  /** Absent from older gateways, which return only local events. */
   readonly missing?: readonly MissingStore[]
 }
 

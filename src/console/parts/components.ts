@@ -36,7 +36,7 @@ function waiting(seconds: number | undefined): VirtualNode {
   )
 }
 
-/** Lists the stores missing from a cluster-wide result. Older gateways do not report them. */
+/** Lists the stores missing from a cluster-wide result. */
 export function missingNotice(missing: readonly MissingStore[] = []): Child {
   if (missing.length === 0) return null
   return h(

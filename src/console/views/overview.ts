@@ -326,7 +326,7 @@ async function backfillCurves({ client, readings, redraw }: Context): Promise<vo
     readings.begin('p99', joined(own, ['read_p99', 'write_p99'], highest))
     redraw()
   } catch {
-    // The gateway is an older release, or the token lacks access.
+    // The gateway keeps no history, or the token lacks access.
   }
 }
 

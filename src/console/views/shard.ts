@@ -237,8 +237,8 @@ interface ReplicaDetails {
   readonly appliedIndex: number
   readonly flushedIndex: number
   readonly logBytes: number
-  /** The last entries. Absent in older releases. */
-  readonly logTail?: readonly LogEntry[]
+  /** The last entries. */
+  readonly logTail: readonly LogEntry[]
 }
 
 /** Queries each store separately. Omits unreachable replicas, which the member table already shows. */

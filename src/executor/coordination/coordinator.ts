@@ -64,9 +64,7 @@ export class Coordinator {
     const id = (isLock ? 'lock ' : 'queue ') + request.key
     const known = this.#instances.get(id)
     if (known !== undefined) return known
-    const resource = isLock
-      ? new LockResource(request.key, context.clock)
-      : new QueueResource(layoutOf(request), context)
+    const resource = isLock ? new LockResource(request.key) : new QueueResource(layoutOf(request), context)
     const instance = new Instance(context, request.key, resource)
     this.#instances.set(id, instance)
     return instance

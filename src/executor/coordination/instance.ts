@@ -1,7 +1,7 @@
 /** The commands and waiters of one lock or queue. It runs one round at a time, and handles the rounds that fail. */
 import type { Key } from '../../../shard-map/index.ts'
 import { exponentialBackoffMs, Reservation } from '../../base/index.ts'
-import { abandonOf, type Operation } from '../../protocol/coordination/index.ts'
+import { abandonOf, type Operation, withoutUpgradeReason } from '../../protocol/coordination/index.ts'
 import type { ErrorValue, ExecuteRequest, FlotillaError, Outcome } from '../../protocol/index.ts'
 import type { Router, Watch } from '../../router/index.ts'
 import { Command } from '../command.ts'
@@ -29,7 +29,7 @@ export interface InstanceContext extends ExecutorContext {
 }
 
 /**
- * Tells waiters about changes that bypass their leader: expiry, transactions and older clients. An idle resource is
+ * Tells waiters about changes that bypass their leader: expiry, transactions and plain writes. An idle resource is
  * watched. A busy one is polled instead, because a watch would echo each of its own writes.
  */
 class ChangeMonitor {
@@ -203,7 +203,7 @@ export class Instance {
       this.#conflicts = 0
       this.#diskFull = undefined
     } catch (error) {
-      this.#handle(asFlotillaError(error), round, queued)
+      this.#handle(withoutUpgradeReason(asFlotillaError(error)), round, queued)
     }
     evaluation.end?.(revisions !== undefined)
     pool.close(memory)

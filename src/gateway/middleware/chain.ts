@@ -3,7 +3,7 @@
  *
  * Before routing, so also for a path that has no route:
  * 1. CORS and CSRF protection (`cors.ts`), if the gateway is given a list of origins.
- * 2. The deadline, from `Flotilla-Timeout-Ms`.
+ * 2. The client's release, from `Flotilla-Release`, and the deadline, from `Flotilla-Timeout-Ms`.
  *
  * Before the handler:
  * 3. Authentication and the route's role (`authentication.ts`).
@@ -12,7 +12,9 @@
  * 6. The names of the query parameters.
  */
 
-import { clusterReplaced, FlotillaError } from '../../protocol/index.ts'
+import { isUnsupportedRelease } from '../../base/index.ts'
+import { releaseIn } from '../../protocol/calls/index.ts'
+import { clientTooOld, clusterReplaced, FlotillaError } from '../../protocol/index.ts'
 import { invalidArgument, rejection } from '../failures.ts'
 import type { Exchange } from '../http/exchange.ts'
 import { parseTimeoutMs } from '../http/request-headers.ts'
@@ -39,9 +41,18 @@ export function createMiddleware(
   isReady: () => boolean,
 ): Middleware {
   return {
-    beforeRouting: origins === undefined ? [deadline] : [cors(origins), deadline],
+    beforeRouting: origins === undefined ? [releaseCheck, deadline] : [cors(origins), releaseCheck, deadline],
     beforeHandler: [authentication.check, clusterCheck(isReady), admission(services.clock, limiter), checkQueryNames],
   }
+}
+
+/** Rejects a client of an unsupported release. A caller that names none is served. */
+function releaseCheck({ requestHeaders }: Exchange): boolean {
+  const release = releaseIn(requestHeaders)
+  if (release === undefined || !isUnsupportedRelease(release)) return true
+  throw new FlotillaError(
+    clientTooOld('INVALID_ARGUMENT', `release ${release.slice(0, SHOWN_CHARS_MAX)} is not served`),
+  )
 }
 
 /** Applies the caller's timeout header. Throws INVALID_ARGUMENT if it is malformed. */

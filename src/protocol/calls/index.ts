@@ -17,6 +17,9 @@ export const CALLS_PATH = '/calls'
 export const CALLS_TYPE = 'application/vnd.msgpack'
 export const RESULTS_TYPE = 'application/vnd.flotilla.results'
 
+const RELEASE_HEADER = 'flotilla-release'
+const RELEASE_TAG = 'x-flotilla-'
+
 /** The default of `holdMs`, which starts only with the first result. A buffering proxy withholds that until the end. */
 export const LINGER_MS = 500
 
@@ -24,9 +27,9 @@ export const LINGER_MS = 500
 export const FLAG_REPEATABLE = 1
 /** The call renews a lease, and may use reserved capacity. */
 export const FLAG_RENEWAL = 2
-/** The headers of the result should include the fields of a `LeaderHint`. Older gateways ignore the flag. */
+/** The headers of the result should include the fields of a `LeaderHint`. */
 export const FLAG_HINT = 4
-/** The keys and values of a page, batch or transaction may be returned as bytes. Older gateways ignore the flag. */
+/** The keys and values of a page, batch or transaction may be returned as bytes. */
 export const FLAG_BYTES = 8
 /** The bytes before the JSON of a body with an attachment. */
 export const ATTACHED_HEAD_BYTES = 5
@@ -61,4 +64,20 @@ export function isSingleUseKey(idempotencyKey: string | undefined): idempotencyK
 /** The value of the response header `Flotilla-Request`: the method and the first path segment, which holds no key. */
 export function requestLabel(method: string, path: string): string {
   return `${method} ${/^\/[\w.-]{0,32}/.exec(path)?.[0] ?? '/'}`
+}
+
+/**
+ * The header by which a client names its release. In a browser, a header of our own would fail the preflight of an
+ * application's CORS configuration, so the release is a private-use tag of `Content-Language`, which needs none.
+ */
+export function releaseHeader(release: string, isBrowser: boolean): Record<string, string> {
+  return isBrowser ? { 'content-language': RELEASE_TAG + release.replaceAll('.', '-') } : { [RELEASE_HEADER]: release }
+}
+
+/** The inverse of `releaseHeader`. Undefined for a caller that names no release. */
+export function releaseIn(headers: Readonly<Record<string, unknown>>): string | undefined {
+  const { [RELEASE_HEADER]: release, 'content-language': tag } = headers
+  if (typeof release === 'string') return release
+  const isTagged = typeof tag === 'string' && tag.startsWith(RELEASE_TAG)
+  return isTagged ? tag.slice(RELEASE_TAG.length).replaceAll('-', '.') : undefined
 }

@@ -13,6 +13,7 @@ export {
   routingKeyOf,
   TAKE_JOBS_MAX,
   type WaitingName,
+  withoutUpgradeReason,
 } from './operations.ts'
 export {
   backoffMs,

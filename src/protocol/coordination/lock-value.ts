@@ -2,7 +2,7 @@
 import { LIMITS, utf8Decode } from '../../base/index.ts'
 import { FlotillaError } from '../error-api/index.ts'
 
-/** Follows the key of a lock or semaphore in the keys of client-side waiters. */
+/** Follows the prefix of a semaphore in the keys of its waiters. */
 export const TICKET_PREFIX = '\0waiting/'
 const SHOWN_CHARS_MAX = 100
 
@@ -11,7 +11,7 @@ interface LockValue {
   readonly holder: string | undefined
   /** Unique to one acquisition. */
   readonly id: string
-  /** The default for renewals. Locks that a client wrote itself have none. */
+  /** The default for renewals. A stored lock may have none. */
   readonly ttl?: number | undefined
   /** For a job: its backoff in milliseconds, or undefined on its last attempt. */
   readonly backoff?: number | undefined

@@ -46,7 +46,11 @@ export async function longPoll<Result extends { readonly waited: number }>({
       if (!('retry' in result)) return { result, leaseStartMs: sentMs + result.waited / CLOCK_RATE_RATIO_MAX ** 2 }
     } catch (error) {
       if (!isTransient(error) || nowMs() + RETRY_MS >= deadlineMs) throw error
-      if (error.outcome === 'none' && nowMs() - startedMs >= waitMs) throw error
+      if (error.outcome === 'none' && nowMs() - startedMs >= waitMs) {
+        // A poll that waits has only a part of the timeout. A leader that is not ready gets the rest.
+        deadlineMs = Math.min(deadlineMs, startedMs + waitMs + timeoutMs)
+        if (wait === 0 || error.code !== 'NOT_READY' || nowMs() + 2 * RETRY_MS >= deadlineMs) throw error
+      }
       if (nowMs() - sentMs < RETRY_MS) await pause(RETRY_MS)
     }
   }

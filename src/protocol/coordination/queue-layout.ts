@@ -9,7 +9,7 @@
  *   dead/<unique>/[<id>/]<attempts>                   the value of a dead letter
  *   ids/<id>                                          the job's relative key, unless its id implies that
  *
- * Release 0.3.0 reads only the last segment of each, and does not maintain `ids/`. An entry there counts only if the job
+ * Stored jobs may lack the parts in brackets, and an entry in `ids/` may have outlived its job. It counts only if the job
  * at that key has the id.
  */
 import { bytesToLatin1, exponentialBackoffMs, LIMITS } from '../../base/index.ts'
@@ -21,13 +21,13 @@ const BACKOFF_MS_MAX_DEFAULT = 3_600_000
 const DOUBLINGS_MAX = 64
 /** More than a queue can allocate, so that its counter never overtakes the clock. */
 const NUMBERS_PER_MS = 1_000
-/** Numbers stay consecutive for this long, because each gap costs a client-side worker several requests. */
+/** A counter that is further behind the clock may have been restored. */
 const COUNTER_LAG_MS_MAX = 5_000
 /** The year 2096. With a clock beyond it, the counter must still be readable by `numberIn`. */
 const CLOCK_MS_MAX = 4e12
 
 export interface JobState {
-  /** Undefined if a transaction or an older client wrote the job. */
+  /** Undefined if the job was stored without one, as by a transaction. */
   readonly id: string | undefined
   readonly attempts: number
   /** When it became available, or 0 if that is unknown. */

@@ -34,7 +34,7 @@ export function errorToPlain(error: ErrorValue): readonly unknown[] {
   ]
 }
 
-/** Fields added after the first release. Older decoders ignore the ones that they do not know. */
+/** Optional fields. A decoder ignores the ones that it does not know. */
 function trailingFields({ lock, reason, bytes }: ErrorValue): readonly unknown[] {
   const plainLock = lock === undefined ? null : toPlain(lockConflict, lock)
   if (bytes !== undefined) return [plainLock, reason ?? null, bytes]

@@ -203,8 +203,8 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorMeaning>> = {
     1,
     'final',
     'Not possible across shards',
-    'Gateways of earlier releases return this for atomic batches and transactions that span several shards.',
-    'Upgrade the gateway, or choose keys that share a shard: `flotilla shard lookup KEY`.',
+    'The code is reserved. Atomic batches and transactions may span shards, so no gateway returns it.',
+    'Check that the address is that of a supported gateway: `flotilla version`.',
   ),
   IDEMPOTENCY_KEY_REUSED: meaning(
     422,
@@ -284,7 +284,7 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorMeaning>> = {
     'retry',
     'Not ready',
     'The request cannot be served in the current state. The message names the cause: the store is starting, stopping or failing its readiness check; the cluster is not bootstrapped; a store must be upgraded, or a format upgrade is pending; cluster time is not available yet; a key is locked by an unresolved transaction; a replica is corrupt, lagging or being replaced; a split, merge, election, leadership transfer or membership change is in progress; change history for a watch is not retained yet; another snapshot is being taken; or a maintenance or recovery step could not complete.',
-    'Retry with backoff. If the error persists, check /readyz and `flotilla status`, and upgrade any store that the message names as outdated.',
+    'Retry with backoff. If the error persists, check /readyz and `flotilla status`, and upgrade any store or client that the message names as outdated.',
   ),
   TIMEOUT: meaning(
     504,

@@ -3,6 +3,7 @@
  * for a write whose outcome is unknown.
  */
 import type { Shard, ShardId, StoreId } from '../../../shard-map/index.ts'
+import { OLDEST_RELEASE } from '../../base/index.ts'
 import { ERROR_TABLE } from './error-table.ts'
 import type { ErrorCode, ErrorValue, Outcome } from './errors.ts'
 
@@ -68,11 +69,18 @@ export function internal(message: string, outcome: Outcome): ErrorValue {
   return errorValue('INTERNAL', message, { outcome })
 }
 
-/** Releases up to 0.2.0 send no `reason`, and are recognised by the end of their message. */
-const LEGACY_SUFFIX = '; upgrade this store'
+/** Whether a store has rejected a request that only a newer release knows. */
+export function isFromOlderStore({ code, reason }: ErrorValue): boolean {
+  return code === 'INVALID_ARGUMENT' && reason === 'upgrade-required'
+}
 
-export function isFromOlderStore({ code, reason, message }: ErrorValue): boolean {
-  return code === 'INVALID_ARGUMENT' && (reason === 'upgrade-required' || message.endsWith(LEGACY_SUFFIX))
+/**
+ * Rejects a request that only an unsupported client sends. It has no `reason`, because `upgrade-required` blames the
+ * store. A store must use NOT_READY, since routers take INVALID_ARGUMENT for the rejection of an outdated store.
+ */
+export function clientTooOld(code: 'INVALID_ARGUMENT' | 'NOT_READY', description: string): ErrorValue {
+  const hint = `This release serves clients from ${OLDEST_RELEASE}.`
+  return errorValue(code, `${description}; upgrade this client`, { hint, retryable: false })
 }
 
 export function tokenRevoked(outcome: 'none' | 'unknown' = 'none'): ErrorValue {

@@ -48,9 +48,9 @@ export type ErrorCode =
   | 'STALE_EPOCH'
 
 /**
- * Machine-readable refinements of an error code. Older releases send none.
+ * Machine-readable refinements of an error code.
  *
- * - `upgrade-required`: a store does not support the request because it runs an older release.
+ * - `upgrade-required`: a store or gateway lacks the request, because it has not been upgraded yet.
  * - `too-many-shards`: a watch cannot be resumed, because its token did not fit in an HTTP event id.
  * - `format-pending`: the request needs a cluster format that not all stores have adopted yet.
  * - `not-an-integer`: an increment found a value that is not a decimal safe integer.

@@ -2,8 +2,7 @@
  * The protocol of cross-shard snapshots. The router sends `admit-barrier`, `drain` and `pin`, in turn, to the leaders
  * of all shards. `pin` starts a write barrier and pins a view once all earlier proposals are applied. When all stores
  * have responded, the router sends `release`. A store confirms it only if its shards kept their leader and accepted no
- * write since the pin. If all confirm, the views form one point-in-time snapshot. Older stores reject these requests
- * without any effect.
+ * write since the pin. If all confirm, the views form one point-in-time snapshot.
  */
 import type { Key } from '../../../shard-map/index.ts'
 import { LIMITS } from '../../base/index.ts'
@@ -39,7 +38,6 @@ const PINNED = reply('pinned', {
     revision: count,
     /** The ranges in the view, sorted and disjoint. */
     spans: flatList(SPAN),
-    /** Absent before release 0.4.0. */
     cut: gate(
       record({
         /** The upper bound of cluster time. */
@@ -114,16 +112,16 @@ const VIEW_CHUNK = binaryReply<ViewChunkReply>('view-chunk', {
 const shards = flatList({ shard: count, rangeEpoch: count })
 
 const SNAPSHOT_REQUESTS = [
-  /** Completes when these shards have little unflushed data and are due for a barrier. Blocks nothing. Added in 0.7.0. */
+  /** Completes when these shards have little unflushed data and are due for a barrier. Blocks nothing. */
   request('admit-barrier', { code: 44, target: 'store', fields: record({ shards }), replies: [DONE] }),
-  /** Completes when the shard has no barrier, so that a rejected transaction can be retried. Added in 0.7.0. */
+  /** Completes when the shard has no barrier, so that a rejected transaction can be retried. */
   request('await-barrier', { code: 45, target: 'store', fields: record({ shard: count }), replies: [DONE] }),
   /**
    * Rejects new transactions until the `pin` arrives, and completes when these shards have none in progress. `round`
-   * names an admitted round. Routers before 0.7.0 omit it, so their drain waits for admission itself.
+   * names an admitted round. A drain without one is rejected.
    */
   request('drain', { code: 30, target: 'store', fields: record({ shards, round: optional(count) }), replies: [DONE] }),
-  /** Ends the `drain` of a round that has failed. Added in 0.7.0. */
+  /** Ends the `drain` of a round that has failed. */
   request('end-drain', { code: 46, target: 'store', fields: record({ round: count }), replies: [DONE] }),
   /**
    * Pins the shards' part of the range, with a write barrier of at most `restMs`. It is 0 if these shards cover the
@@ -136,13 +134,13 @@ const SNAPSHOT_REQUESTS = [
       shards,
       ...SPAN,
       restMs: count,
-      /** May use the capacity reserved for backups. Stores before 0.3.0 ignore it. */
+      /** May use the capacity reserved for backups. */
       isBackup: optional(marker),
-      /** The access token whose share of the store's limits is charged. Stores up to 0.4.0 ignore it. */
+      /** The access token whose share of the store's limits is charged. */
       tokenName: optional(orNull(text)),
-      /** The round of the `drain` that this pin ends. Added in 0.7.0. */
+      /** The round of the `drain` that this pin ends. */
       round: optional(count),
-      /** Asks for more views of the same state, one for each further caller. Stores before 0.7.0 ignore it. */
+      /** Asks for more views of the same state, one for each further caller. */
       furtherViews: optional(count),
     }),
     replies: [PINNED],
@@ -188,7 +186,7 @@ const SNAPSHOT_REQUESTS = [
     fields: record({ view: count, ...SPAN, encoding: choice(['ndjson', 'binary', 'checksum']), isPaced: flag }),
     replies: [VIEW_CHUNK],
   }),
-  /** Gives up a range of the view for good, so that the store need not keep its old values. Added in 0.7.0. */
+  /** Gives up a range of the view for good, so that the store need not keep its old values. */
   request('discard-view-range', {
     code: 43,
     target: 'store',

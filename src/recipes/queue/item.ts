@@ -1,11 +1,16 @@
 /** The worker's handle on a delivery. */
 import { sleep } from '../../base/index.ts'
-import { invalidArgument, leaseOf, rejectUnknownFields, txScopeOf } from '../../client/index.ts'
+import {
+  invalidArgument,
+  type Lock,
+  leaseOf,
+  type OwnedBytes,
+  rejectUnknownFields,
+  txScopeOf,
+} from '../../client/index.ts'
 import { type Arguments, isTransient } from '../../protocol/coordination/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
 import { rejectArguments, world } from '../coordination.ts'
-import { type Delivery, keysOf } from './delivery.ts'
-import type { Deliveries } from './fallback/deliveries.ts'
 import type { Layout } from './layout.ts'
 import type { QueueLink } from './queue-link.ts'
 import { checkDelay } from './retry-policy.ts'
@@ -19,17 +24,29 @@ const THROTTLED: Return = { reason: 'throttled', delay: 1_000 }
 type Return = Omit<Arguments['queues/give-back'], 'receipt'>
 type Ending = 'queues/done' | 'queues/give-back'
 
+/** One delivery of a job. It is valid while the item and the lock keep their revisions. */
+interface Delivery {
+  readonly id: string
+  /** The padded number of the item. */
+  readonly number: string
+  readonly revision: number
+  readonly value: OwnedBytes
+  readonly attempts: number
+  readonly lock: Lock
+  readonly receipt: string
+}
+
 /** An item, with the members that only `work` uses. */
 export interface TakenItem {
   readonly item: Item
-  readonly lock: Delivery['lock']
+  readonly lock: Lock
   /** Whether its worker has completed or returned it. */
   isFinished(): boolean
   /** Returns the item without counting the attempt. */
   refund(): Promise<unknown>
 }
 
-export function itemOf(delivery: Delivery, link: QueueLink, keys: Layout, fallback: Deliveries): TakenItem {
+export function itemOf(delivery: Delivery, link: QueueLink, keys: Layout): TakenItem {
   const { id, attempts, number, revision, lock, receipt } = delivery
   const lease = leaseOf(lock)
   let isFinished = false
@@ -40,25 +57,17 @@ export function itemOf(delivery: Delivery, link: QueueLink, keys: Layout, fallba
   const send = async (name: Ending, fields: Return): Promise<boolean> => {
     // Throws if the cluster has been replaced, where the receipt could match another job.
     leaseOf(lock)
-    try {
-      const result = receipt === undefined ? undefined : await link.tryCall(name, { receipt, ...fields })
-      if (result !== undefined) return result.ok
-    } catch (error) {
-      // A gateway of release 0.4.0 does not know `reason`.
-      if (fields !== THROTTLED || !(error instanceof FlotillaError) || error.code !== 'INVALID_ARGUMENT') throw error
-    }
-    if (name === 'queues/done') return await fallback.complete(delivery)
-    return await fallback.move(fields === THROTTLED ? { ...delivery, attempts: attempts - 1 } : delivery, fields.delay)
+    return (await link.call(name, { receipt, ...fields })).ok
   }
   const finish = async (name: Ending, fields: Return = {}): Promise<boolean> => {
     if (isFinished) return false
     try {
-      const ok = await whileHeld(delivery, () => send(name, fields))
+      const ok = await whileHeld(lock, () => send(name, fields))
       if (ok) finished()
       return ok
     } catch (error) {
       // A release would make the job available at once, whatever its delay.
-      if (name === 'queues/give-back' && receipt !== undefined) lease.forget()
+      if (name === 'queues/give-back') lease.forget()
       throw error
     } finally {
       await lock.release()
@@ -73,15 +82,14 @@ export function itemOf(delivery: Delivery, link: QueueLink, keys: Layout, fallba
       if (!(error instanceof FlotillaError)) throw error
     })
   // The lease ends here before its key expires, so the receipt is still valid. If this fails, the attempt counts.
-  lease.onThrottled?.(() => {
+  lease.onThrottled(() => {
     lease.forget()
     refunding = send('queues/give-back', THROTTLED).catch(() => {})
   })
   const item: Item = {
     id,
     attempts,
-    // The worker may modify its copy before giving the item back.
-    value: new Uint8Array(delivery.value),
+    value: delivery.value,
     get signal() {
       return lock.signal
     },
@@ -108,12 +116,18 @@ export function itemOf(delivery: Delivery, link: QueueLink, keys: Layout, fallba
   return { item, lock, isFinished: () => isFinished, refund: () => giveBack(THROTTLED) }
 }
 
+/** The keys to delete when the job is done. */
+function keysOf(keys: Layout, { number, id }: Delivery): string[] {
+  const index = keys.indexKey(keys.items + number, id)
+  return [keys.items + number, keys.attempts + number, keys.taken + number, ...(index === undefined ? [] : [index])]
+}
+
 export function isThrottled(error: unknown): error is FlotillaError {
   return error instanceof FlotillaError && error.code === 'OVERLOADED'
 }
 
 /** Retries while the lease holds. A receipt that is stale after a lost response leaves the outcome unknown. */
-async function whileHeld({ lock, receipt }: Delivery, send: () => Promise<boolean>): Promise<boolean> {
+async function whileHeld(lock: Lock, send: () => Promise<boolean>): Promise<boolean> {
   const untilMs = world.clock.nowMs() + RETRY_PERIOD_MS
   let unknown: FlotillaError | undefined
   for (;;) {
@@ -122,7 +136,7 @@ async function whileHeld({ lock, receipt }: Delivery, send: () => Promise<boolea
       if (ok || unknown === undefined) return ok
       break
     } catch (error) {
-      const mayRetry = isThrottled(error) || (receipt !== undefined && world.clock.nowMs() <= untilMs)
+      const mayRetry = isThrottled(error) || world.clock.nowMs() <= untilMs
       if (!isTransient(error) || !mayRetry || !lock.isHeld) throw unknown ?? error
       if (error.outcome === 'unknown') unknown = error
     }

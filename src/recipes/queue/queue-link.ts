@@ -1,34 +1,33 @@
 /** Connects a queue to its leader, and translates its keys between namespaces. */
-import { bytesToLatin1, LIMITS, latin1ToBytes, utf8Encode } from '../../base/index.ts'
+import { bytesToLatin1, EMPTY_BYTES, LIMITS, latin1ToBytes, utf8Encode } from '../../base/index.ts'
 import { type Client, type ClientScope, clientScopeOf, invalidArgument, toKey, txScopeOf } from '../../client/index.ts'
 import type { Arguments, OperationName, Results } from '../../protocol/coordination/index.ts'
 import type { AnyTx, PushOptions } from './types.ts'
 
-type Request = Omit<PushOptions, 'id' | 'delay'>
-
 export class QueueLink {
-  readonly #client: Client
   readonly name: string
-  #target: string | undefined
+  /** The queue's name with its namespace. */
+  readonly target: string
+  readonly #client: Client
+  readonly #namespace: string
 
   constructor(client: Client, name: string) {
     this.#client = client
+    const { namespace } = this.scope
+    checkName(name, namespace)
     this.name = name
+    this.#namespace = bytesToLatin1(namespace)
+    this.target = (this.#namespace + toKey(`${name}/`)).slice(0, -1)
   }
 
-  get scope(): ClientScope | undefined {
-    return clientScopeOf(this.#client)
-  }
-
-  /** The queue's name with its namespace. */
-  get target(): string {
-    this.#target ??= (this.#namespace + toKey(`${this.name}/`)).slice(0, -1)
-    return this.#target
-  }
-
-  /** Undefined if only the client-side protocol can serve this queue. */
-  get leader(): ClientScope['locks']['leader'] {
-    return this.target.length > LIMITS.queueNameBytesMax ? undefined : this.scope?.locks.leader
+  /** Throws if the client is closed. */
+  get scope(): ClientScope {
+    const scope = clientScopeOf(this.#client)
+    if (scope !== undefined) return scope
+    throw invalidArgument(
+      'a queue must have a client that Flotilla created, or one of its namespaces',
+      'wrap a client in a Proxy that forwards all properties, and use openStore or createCluster in tests',
+    )
   }
 
   /** Adds the namespace to one of the queue's keys. */
@@ -38,34 +37,27 @@ export class QueueLink {
 
   /** Returns the name under which a transaction sees one of the queue's keys. */
   within(tx: AnyTx, key: string): Uint8Array | string {
-    const namespace = this.scope && txScopeOf(tx)?.namespace
+    const namespace = txScopeOf(tx)?.namespace
     if (namespace === undefined) return key
     if (`${this.target}/`.startsWith(bytesToLatin1(namespace))) return this.absolute(key).subarray(namespace.length)
     throw invalidArgument('the queue must lie within the namespace of the transaction')
   }
 
-  /** Resolves with undefined if the caller has to use the client-side protocol. */
-  async tryCall<Name extends OperationName>(
-    name: Name,
-    fields: Arguments[Name],
-    request: Request = {},
-  ): Promise<Results[Name] | undefined> {
-    return await this.leader?.tryCall(name, this.target, fields, request)
-  }
-
-  /** For the operations that the client-side protocol lacks. */
   async call<Name extends OperationName>(
     name: Name,
     fields: Arguments[Name],
-    request: Request,
+    request: Omit<PushOptions, 'id' | 'delay'> = {},
   ): Promise<Results[Name]> {
-    const { leader } = this
-    if (leader !== undefined) return await leader.call(name, this.target, fields, request)
-    const requirement = `a client that Flotilla created, and a name of at most ${LIMITS.queueNameBytesMax} bytes`
-    throw invalidArgument(`for this operation, a queue must have ${requirement}`)
+    return await this.scope.locks.leader.call(name, this.target, fields, request)
   }
+}
 
-  get #namespace(): string {
-    return bytesToLatin1(this.scope?.namespace ?? new Uint8Array())
-  }
+/** No leader serves a longer name, so its jobs would never be delivered. */
+export function checkName(name: string, namespace: Uint8Array = EMPTY_BYTES): void {
+  if (typeof name !== 'string') throw new TypeError('the name of a queue must be a string')
+  const bytes = namespace.length + utf8Encode(name).length
+  if (bytes > LIMITS.queueNameBytesMax)
+    throw invalidArgument(
+      `the name of a queue must have at most ${LIMITS.queueNameBytesMax} bytes with its namespace, but has ${bytes}`,
+    )
 }

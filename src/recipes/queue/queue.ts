@@ -15,15 +15,13 @@ import {
   toValue,
   txScopeOf,
 } from '../../client/index.ts'
-import { type DeliveredJob, decodeReceipt, TAKE_JOBS_MAX } from '../../protocol/coordination/index.ts'
+import { type DeliveredJob, decodeReceipt } from '../../protocol/coordination/index.ts'
 import { clusterReplaced, FlotillaError } from '../../protocol/error-api/index.ts'
 import { REQUEST_OPTIONS, rejectArguments, world } from '../coordination.ts'
-import type { Delivery } from './delivery.ts'
-import { ClientSideQueue } from './fallback/client-side-queue.ts'
 import { itemOf, type TakenItem } from './item.ts'
 import { jsonQueue } from './json-queue.ts'
 import { Layout } from './layout.ts'
-import { QueueLink } from './queue-link.ts'
+import { checkName, QueueLink } from './queue-link.ts'
 import { checkDelay, RetryPolicy } from './retry-policy.ts'
 import type {
   AnyTx,
@@ -39,7 +37,7 @@ import type {
   QueueOptions,
   WorkOptions,
 } from './types.ts'
-import { type Batch, work } from './worker.ts'
+import { work } from './worker.ts'
 
 /** Orders the pushes of this process that have no `Queue` object. */
 const UNNAMED_QUEUE = new Layout('')
@@ -57,15 +55,17 @@ export class Queue {
   readonly #keys: Layout
   readonly #link: QueueLink
   readonly #policy: RetryPolicy
-  readonly #fallback: ClientSideQueue
 
+  /**
+   * Sends no request. Throws INVALID_ARGUMENT unless `client` is one that Flotilla created or a namespace of one, and
+   * `prefix` has at most 1,600 bytes with that namespace.
+   */
   constructor(client: Client, prefix: string, options: QueueOptions = {}) {
     if (typeof client?.lock !== 'function') throw new TypeError('a queue must have a client or a namespace, not a view')
     this.#client = client
-    this.#keys = new Layout(checkName(prefix))
     this.#link = new QueueLink(client, prefix)
+    this.#keys = new Layout(prefix)
     this.#policy = new RetryPolicy(options)
-    this.#fallback = new ClientSideQueue(client, this.#keys, this.#policy)
   }
 
   /**
@@ -75,7 +75,8 @@ export class Queue {
   static pushIn(tx: AnyTx, prefix: string, value: Bytes, options: DelayOptions = {}, ...extra: never[]): void {
     rejectArguments('pushIn', extra)
     const delay = delayIn(options)
-    const key = checkName(prefix) + UNNAMED_QUEUE.newScheduledKey(world, delay && world.clock.wallMs() + delay)
+    checkName(prefix, txScopeOf(tx)?.namespace)
+    const key = prefix + UNNAMED_QUEUE.newScheduledKey(world, delay && world.clock.wallMs() + delay)
     withoutCodec(tx).put(key, value)
   }
 
@@ -84,15 +85,9 @@ export class Queue {
     rejectUnknownFields(options, 'push', ['id', 'delay', 'idempotencyKey', ...REQUEST_OPTIONS])
     rejectArguments('push', extra)
     const { id, delay, ...request } = options
-    const bytes = toValue(value)
-    const fields = { value: base64(bytes), id, delay: checkDelay('delay', delay) }
+    const fields = { value: base64(toValue(value)), id, delay: checkDelay('delay', delay) }
     if (id !== undefined) checkId(id, LIMITS.jobIdCharsMax)
-    if (id !== undefined || (delay && request.idempotencyKey !== undefined))
-      return await this.#link.call('queues/push', fields, request)
-    return (
-      (await this.#link.tryCall('queues/push', fields, request)) ??
-      (await this.#fallback.push(bytes, delay ?? 0, request))
-    )
+    return await this.#link.call('queues/push', fields, request)
   }
 
   /**
@@ -104,7 +99,7 @@ export class Queue {
     const delay = delayIn(options)
     const bytes = new Uint8Array(toValue(value))
     const link = this.#link
-    const own = link.scope?.world ?? world
+    const own = link.scope.world
     const put = (dueMs: number): void =>
       withoutCodec(tx).put(link.within(tx, this.#keys.newScheduledKey(own, dueMs)), bytes)
     const hooks = txScopeOf(tx)?.hooks
@@ -117,7 +112,7 @@ export class Queue {
    * process dies, the job is available again after `ttl` seconds.
    */
   async take(options: LockOptions): Promise<Item | undefined> {
-    return (await this.#take(options, 1)).jobs[0]?.item
+    return (await this.#take(options, 1))[0]?.item
   }
 
   /**
@@ -182,10 +177,9 @@ export class Queue {
         attempts,
         retry: async (...extra: unknown[]) => {
           rejectArguments('retry', extra)
-          const result = await this.#link.tryCall('queues/retry', letter)
-          return result === undefined ? await this.#fallback.retry(entry) : result.count === 1
+          return (await this.#link.call('queues/retry', letter)).count === 1
         },
-        remove: async () => (await this.#link.tryCall('queues/cancel', letter))?.ok ?? (await this.#client.del(key)),
+        remove: async () => (await this.#link.call('queues/cancel', letter)).ok,
       }
     }
   }
@@ -202,43 +196,34 @@ export class Queue {
   }
 
   async #timeMs(request: RequestOptions): Promise<number> {
-    return (await this.#link.tryCall('queues/time', {}, request))?.time ?? world.clock.wallMs()
+    return (await this.#link.call('queues/time', {}, request)).time
   }
 
-  async #take(options: LockOptions, limit: number): Promise<Batch> {
+  async #take(options: LockOptions, limit: number): Promise<TakenItem[]> {
     toCallOptions('lock', options)
     if (options.ttl === undefined)
       throw invalidArgument('take must have a ttl: the seconds after which the item of a dead worker is redelivered')
     const { scope } = this.#link
-    if (scope === undefined) return await this.#takeClientSide(options)
-    let batch: Batch = { jobs: [], limitMax: 1 }
+    let jobs: TakenItem[] = []
     try {
       // A scope tracks one lock per call.
       await scope.track(options, async (linked): Promise<Partial<TakenItem>> => {
-        batch = await this.#takeFromLeader(scope, linked, limit)
-        return batch.jobs[0] ?? {}
+        jobs = await this.#takeFromLeader(scope, linked, limit)
+        return jobs[0] ?? {}
       })
-      for (const job of batch.jobs.slice(1)) await scope.track({ ttl: options.ttl }, async () => job)
-      return batch
+      for (const job of jobs.slice(1)) await scope.track({ ttl: options.ttl }, async () => job)
+      return jobs
     } catch (error) {
-      await Promise.all(batch.jobs.map(({ lock }) => lock.release()))
+      await Promise.all(jobs.map(({ lock }) => lock.release()))
       throw error
     }
   }
 
-  async #takeClientSide(options: LockOptions): Promise<Batch> {
-    const delivery = await this.#fallback.take(options)
-    return { jobs: delivery === undefined ? [] : [this.#itemOf(delivery)], limitMax: 1 }
-  }
-
-  async #takeFromLeader({ locks }: ClientScope, options: LockOptions, limit: number): Promise<Batch> {
+  async #takeFromLeader({ locks }: ClientScope, options: LockOptions, limit: number): Promise<TakenItem[]> {
     const link = this.#link
     const { ttl, holder, wait = 0, ...request } = options
-    const untilMs = locks.nowMs() + wait
     const fields = { ttl, holder: holder?.toWellFormed(), wait, limit, ...this.#policy.fields }
-    const grant = await link.leader?.wait('queues/take', link.target, fields, request)
-    if (grant === undefined)
-      return await this.#takeClientSide({ ...options, wait: Math.max(0, untilMs - locks.nowMs()) })
+    const grant = await locks.leader.wait('queues/take', link.target, fields, request)
     const receivedMs = locks.nowMs()
     const halfTtlMs = 500 * ttl
     // A lease is counted from the first send of its poll, which may then have been throttled for longer than the TTL.
@@ -251,25 +236,20 @@ export class Queue {
       const { number, revision, token } = present(decodeReceipt(receipt), 'a receipt in a supported format')
       const startMs = renewed[i] ? receivedMs : grant.leaseStartMs
       const lock = locks.hold(link.absolute(this.#keys.taken + number), ttl, token, startMs)
-      return this.#itemOf({ id, attempts, receipt, number, revision, lock, value: bytesOf(value, encoding) })
+      return itemOf(
+        { id, attempts, receipt, number, revision, lock, value: bytesOf(value, encoding) },
+        link,
+        this.#keys,
+      )
     }
-    return { jobs: grant.result.jobs.map(hold), limitMax: TAKE_JOBS_MAX }
+    return grant.result.jobs.map(hold)
   }
 
   /** After a failure, the lease merely ends sooner. */
   async #tryRenew({ receipt }: DeliveredJob, withinMs: number): Promise<boolean> {
     const timeout = Math.min(withinMs, LIMITS.requestTimeoutMsDefault)
-    return (await this.#link.tryCall('queues/renew', { receipt }, { timeout }).catch(() => undefined))?.ok === true
+    return (await this.#link.call('queues/renew', { receipt }, { timeout }).catch(() => undefined))?.ok === true
   }
-
-  #itemOf(delivery: Delivery): TakenItem {
-    return itemOf(delivery, this.#link, this.#keys, this.#fallback.deliveries)
-  }
-}
-
-function checkName(prefix: string): string {
-  if (typeof prefix !== 'string') throw new TypeError('the name of a queue must be a string')
-  return prefix
 }
 
 function checkId(id: string, charsMax: number): void {

@@ -5,7 +5,6 @@ import { type Arguments, backoffMs } from '../../protocol/coordination/index.ts'
 import type { QueueOptions } from './types.ts'
 
 export class RetryPolicy {
-  readonly maxAttempts: number
   /** The policy as arguments of a take. */
   readonly fields: Pick<Arguments['queues/take'], keyof QueueOptions>
 
@@ -17,7 +16,6 @@ export class RetryPolicy {
       throw new TypeError(`${unknown} is not supported: a queue takes maxAttempts, backoff, maxBackoff`)
     if (maxAttempts !== Number.POSITIVE_INFINITY && !(Number.isSafeInteger(maxAttempts) && maxAttempts >= 1))
       throw new RangeError(`maxAttempts must be a positive integer, but is ${maxAttempts}`)
-    this.maxAttempts = maxAttempts
     this.fields = {
       maxAttempts: Number.isFinite(maxAttempts) ? maxAttempts : undefined,
       backoff: checkDelay('backoff', backoff),

@@ -17,12 +17,6 @@ const TTL_SECONDS_DEFAULT = 30
 const BACKOFF_MS_DEFAULT = 1_000
 const RETRY_MS = 200
 
-export interface Batch {
-  readonly jobs: readonly TakenItem[]
-  /** The most jobs that one take can return with the protocol in use. */
-  readonly limitMax: number
-}
-
 /** The number of jobs that a worker may run at once. It falls under throttling, and recovers as jobs complete. */
 class SlotLimit {
   readonly concurrency: number
@@ -49,7 +43,7 @@ class SlotLimit {
 }
 
 export async function work(
-  take: (options: LockOptions, limit: number) => Promise<Batch>,
+  take: (options: LockOptions, limit: number) => Promise<readonly TakenItem[]>,
   policy: RetryPolicy,
   handler: (job: Item) => unknown,
   options: WorkOptions,
@@ -88,13 +82,13 @@ export async function work(
       await onError(error, job)
     }
   }
-  const next = (limit: number, wait: number): Promise<Batch | undefined> =>
+  const next = (limit: number, wait: number): Promise<readonly TakenItem[]> =>
     take({ ...rest, ttl, wait, signal: stop.signal }, limit).catch(async (error: unknown) => {
-      if (stop.signal.aborted) return undefined
+      if (stop.signal.aborted) return []
       // A take carries nothing over from a cluster that has been replaced.
       if (!isTransient(error) && !isClusterReplaced(error)) throw error
       await sleep(webTimers, RETRY_MS)
-      return undefined
+      return []
     })
   await dispatch(slots, stop, next, run).finally(unsubscribe)
 }
@@ -103,7 +97,7 @@ export async function work(
 async function dispatch(
   slots: SlotLimit,
   stop: AbortController,
-  take: (limit: number, waitMs: number) => Promise<Batch | undefined>,
+  take: (limit: number, waitMs: number) => Promise<readonly TakenItem[]>,
   run: (job: TakenItem) => Promise<void>,
 ): Promise<void> {
   const { concurrency } = slots
@@ -112,7 +106,6 @@ async function dispatch(
   let free = concurrency
   let takes = 0
   let takesMax = 1
-  let limitMax = TAKE_JOBS_MAX
   let hasWaiter = false
   let wake = (): void => {}
   const fail = (error: unknown): undefined => {
@@ -128,20 +121,17 @@ async function dispatch(
     hasWaiter = true
     free -= limit
     takes++
-    const batch = await take(limit, waits ? Number.POSITIVE_INFINITY : 0).catch(fail)
-    const jobs = batch?.jobs ?? []
+    const jobs = (await take(limit, waits ? Number.POSITIVE_INFINITY : 0).catch(fail)) ?? []
     if (waits) hasWaiter = false
     free += limit - jobs.length
     takes--
-    limitMax = batch?.limitMax ?? limitMax
-    const isFull = jobs.length === Math.min(limit, limitMax)
-    takesMax = isFull ? 1 + Math.min(takesMax, Math.ceil(concurrency / limitMax)) : 1
+    takesMax = jobs.length === limit ? 1 + Math.min(takesMax, Math.ceil(concurrency / TAKE_JOBS_MAX)) : 1
     for (const job of jobs) void run(job).catch(fail).then(freeSlot)
     wake()
   }
   while (!stop.signal.aborted || free < concurrency) {
     const usable = free - (concurrency - slots.limit)
-    if (!stop.signal.aborted && usable > 0 && takes < takesMax) void fill(Math.min(usable, limitMax))
+    if (!stop.signal.aborted && usable > 0 && takes < takesMax) void fill(Math.min(usable, TAKE_JOBS_MAX))
     else
       await new Promise<void>((resolve) => {
         wake = resolve

@@ -25,14 +25,13 @@
  * A call can join until the pins are sent, and no later: its snapshot must show a time after the call. Rounds of other
  * ranges and other routers are admitted together, so they share the barrier too.
  */
-import { LIMITS, present } from '../../base/index.ts'
+import { LIMITS } from '../../base/index.ts'
 import { errorValue, type KeySpan } from '../../protocol/index.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import {
   type AttemptResult,
   closeParts,
   holeIn,
-  isUnsupported,
   type LeaderShards,
   partsIn,
   RESPONSE_MS,
@@ -135,8 +134,7 @@ export class BarrierRounds {
     const context = this.#context
     const { id, targets, callers } = round
     const { revocation } = round.scope
-    const admissions = await this.#sendAll(round, (shards) => ({ kind: 'admit-barrier', shards, revocation }))
-    const admitted = admissions.map((reply) => (isUnsupported(reply) ? ({ kind: 'done' } as const) : reply))
+    const admitted = await this.#sendAll(round, (shards) => ({ kind: 'admit-barrier', shards, revocation }))
     let failure = rejectionIn(context, targets, admitted, 'done')
     if (failure === undefined) {
       const drained = await this.#sendAll(round, (shards) => ({ kind: 'drain', shards, round: id, revocation }))
@@ -148,50 +146,37 @@ export class BarrierRounds {
       for (const { resolve } of callers) resolve({ ...failure, usedBarrier: false })
       return
     }
-    const result = await this.#pinAndRelease(
-      round,
-      targets.filter((_, i) => isUnsupported(present(admissions[i], 'an admission'))),
-    )
+    const result = await this.#pinAndRelease(round)
     for (const [i, { resolve }] of callers.entries()) resolve('error' in result ? result : (result[i] ?? NO_VIEW_LEFT))
   }
 
-  /**
-   * Returns a snapshot for each caller, or for as many as the limits of the stores allow. The `older` stores, before
-   * 0.7.0, pin one view per request, so they get a further pin for each further caller.
-   */
-  async #pinAndRelease(round: Round, older: readonly LeaderShards[]): Promise<readonly SnapshotPart[][] | Refusal> {
+  /** Returns a snapshot for each caller, or for as many as the limits of the stores allow. */
+  async #pinAndRelease(round: Round): Promise<readonly SnapshotPart[][] | Refusal> {
     const context = this.#context
     const { id, scope, targets, callers } = round
     const failedBarriers = callers.reduce((most, caller) => Math.max(most, caller.failedBarriers), 0)
     const wantedMs = Math.max(BARRIER_MS_FIRST * 2 ** failedBarriers, Math.ceil(BARRIER_FACTOR * this.#pinMs))
     const restMs = Math.min(LIMITS.restMsMax, wantedMs)
-    const pin = { kind: 'pin', ...scope, restMs, round: id } as const
-    const asked = [...targets, ...callers.slice(1).flatMap(() => older)]
-    const furtherViewsAt = (i: number): number => (older.includes(asked[i] as LeaderShards) ? 0 : callers.length - 1)
+    const pin = { kind: 'pin', ...scope, restMs, round: id, furtherViews: callers.length - 1 } as const
     const sentMs = context.clock.nowMs()
-    const pins = await this.#sendAll(
-      { ...round, targets: asked },
-      (shards, i) => ({ ...pin, shards, furtherViews: furtherViewsAt(i) }),
-      restMs + RESPONSE_MS,
-    )
+    const pins = await this.#sendAll(round, (shards) => ({ ...pin, shards }), restMs + RESPONSE_MS)
     this.#pinMs = context.clock.nowMs() - sentMs
-    const parts = partsIn(asked, pins)
-    const firstPins = pins.slice(0, targets.length)
-    let failure = rejectionIn(context, targets, firstPins, 'pinned')
+    const parts = partsIn(targets, pins)
+    let failure = rejectionIn(context, targets, pins, 'pinned')
     // A store that no longer leads all of its shards has rejected the pin without ending its drain.
     if (failure !== undefined) this.#endDrains(round)
-    failure ??= holeIn(scope, partsIn(targets, firstPins)) ?? (await this.#release(round, parts))
-    const views = targets.map(({ store }) => parts.filter((part) => part.store === store).flatMap(viewsOf))
+    failure ??= holeIn(scope, parts) ?? (await this.#release(round, parts))
+    const views = parts.map(viewsOf)
     const count = failure === undefined ? Math.min(...views.map(({ length }) => length)) : 0
     for (const own of views) closeParts(context, own.slice(count))
     return failure ?? Array.from({ length: count }, (_, i) => views.map((own) => own[i] as SnapshotPart))
   }
 
+  /** `parts` has one entry for each target of the round. */
   async #release(round: Round, parts: readonly SnapshotPart[]): Promise<Refusal | undefined> {
-    const targets = parts.map(({ store }) => round.targets.find((target) => target.store === store) as LeaderShards)
     const release = (_: unknown, i: number) =>
       ({ kind: 'view', view: (parts[i] as SnapshotPart).pinned.view, step: 'release' }) as const
-    return rejectionIn(this.#context, targets, await this.#sendAll({ ...round, targets }, release, RESPONSE_MS), 'done')
+    return rejectionIn(this.#context, round.targets, await this.#sendAll(round, release, RESPONSE_MS), 'done')
   }
 
   /** Best effort, because a drain expires. */

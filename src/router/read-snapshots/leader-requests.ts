@@ -3,13 +3,13 @@ import type { Shard, StoreId } from '../../../shard-map/index.ts'
 import {
   type ErrorValue,
   errorValue,
-  isFromOlderStore,
   type KeySpan,
   type PinnedReply,
   type Reply,
   type Request,
 } from '../../protocol/index.ts'
 import type { RequestFailure } from '../../transport/index.ts'
+import { namingOlderStore } from '../older-store.ts'
 import type { RoutingContext } from '../routing-context.ts'
 
 /** One store's view within a snapshot. */
@@ -50,11 +50,6 @@ export function sendAll(
   return Promise.all(
     targets.map(({ store, shards }, i) => send(context, store, request(shards.map(nameOf), i), timeoutMs)),
   )
-}
-
-/** Whether the store runs a release that lacks the request. */
-export function isUnsupported(reply: Reply | string): boolean {
-  return typeof reply !== 'string' && reply.kind === 'error' && isFromOlderStore(reply.error)
 }
 
 export function partsIn(
@@ -145,19 +140,8 @@ function refused({ cache, refresher }: RoutingContext, { store, shards }: Leader
       // Also refresh the map for the next round, in case those descriptors are not enough.
       refresher.refresh(RESPONSE_MS, () => {})
       return rejection
-    case 'INVALID_ARGUMENT': {
-      // These requests are always valid, so the store must predate them. Released tools match "older release".
-      const description = `store ${store} runs an older release, which does not support this request`
-      return {
-        ...rejection,
-        error: errorValue('NOT_READY', description, {
-          retryable: false,
-          reason: 'upgrade-required',
-          hint: 'upgrade that store',
-        }),
-        isFinal: true,
-      }
-    }
+    case 'INVALID_ARGUMENT':
+      return { ...rejection, error: namingOlderStore(error, store), isFinal: true }
     case 'OVERLOADED':
       return { ...rejection, isFinal: true }
     default:

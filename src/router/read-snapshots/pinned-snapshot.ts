@@ -20,7 +20,7 @@ import { deadlineOf } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import type { CallOptions, ChunkRequest, ChunkResponse, ScanResponse, Snapshot, SnapshotScan } from '../types.ts'
 import { responseTooLarge } from '../write-shapes.ts'
-import { closeParts, isUnsupported, RESPONSE_MS, type SnapshotPart, send } from './leader-requests.ts'
+import { closeParts, RESPONSE_MS, type SnapshotPart, send } from './leader-requests.ts'
 import { encodeSnapshotId } from './snapshot-id.ts'
 
 /**
@@ -265,9 +265,7 @@ export class PinnedSnapshot implements Snapshot {
           Math.min(attemptMs, remainingMs),
           remainingMs,
         )
-        const reply = await sent.then<Reply | string | boolean>((received) =>
-          kind === 'done' && isUnsupported(received) ? { kind: 'done' } : backpressure.admit(received),
-        )
+        const reply = await sent.then<Reply | string | boolean>((received) => backpressure.admit(received))
         if (typeof reply === 'object' && reply.kind === kind) {
           this.#confirmedMs.set(part.store, clock.nowMs())
           return reply as Extract<Reply, { readonly kind: Kind }>

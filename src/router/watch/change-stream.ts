@@ -51,7 +51,7 @@ export async function fetchPosition(
     parts = await withinDeadline(context, deadlineMs, taking, (late) => closeParts(context, late))
     closeParts(context, parts)
   }
-  const cuts = parts.map(({ pinned }) => present(pinned.cut, 'the revisions of a store with cluster format 9'))
+  const cuts = parts.map(({ pinned }) => present(pinned.cut, 'the revisions of a store'))
   const shards = cuts.flatMap((cut) => cut.shards).sort((one, other) => (one.start < other.start ? -1 : 1))
   return {
     position: tokenOf(range, positionsWithin(shards, range)),

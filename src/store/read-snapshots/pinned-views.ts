@@ -1,6 +1,7 @@
 import type { Clock, ClusterTime, MemoryBudget, Random } from '../../base/index.ts'
 import { EMPTY_BYTES, extended, LIMITS } from '../../base/index.ts'
 import {
+  clientTooOld,
   type ErrorValue,
   errorValue,
   type Item,
@@ -82,9 +83,6 @@ interface View extends ViewUsage, ReturnType<typeof revisionsOf> {
   usedMs: number
 }
 
-/** The round of a drain or, from a router before 0.7.0, its address. */
-type DrainOwner = number | string | undefined
-
 interface ViewsOptions {
   readonly store: Pick<StoreContext, 'id' | 'loop'>
   readonly clock: Clock
@@ -103,7 +101,8 @@ export class PinnedViews implements StoreService {
   readonly #pins = new Set<Pin>()
   /** The barriers of pending pins, with the usage of their views. */
   readonly #pending = new Map<SharedBarrier, readonly ViewUsage[]>()
-  readonly #drains = new Map<SharedBarrier, DrainOwner>()
+  /** The round of each drain. */
+  readonly #drains = new Map<SharedBarrier, number>()
   readonly #pacer: BarrierPacer
   readonly #reasons = new Map<number, string>()
   #hurriesBackups = false
@@ -134,42 +133,8 @@ export class PinnedViews implements StoreService {
     return { tokenName, isBackup: isBackup === true, overlayBytes: this.#options.data.overlayBytes }
   }
 
-  /** Responds once these shards are due for a barrier; see `barrier-pacer.ts`. */
+  /** Flushes a large overlay, and responds once these shards are due for a barrier; see `barrier-pacer.ts`. */
   admit(call: Call, replicas: readonly Replica[]): void {
-    this.#whenAdmitted(call, replicas, () => call.respond({ kind: 'done' }))
-  }
-
-  /** Responds once these shards can reach a write barrier quickly, and keeps rejecting transactions until the pin. */
-  drain(call: Call, replicas: readonly Replica[], round: number | undefined): void {
-    const begin = (): void => {
-      if (replicas.every(({ machine }) => machine.transactionStep === undefined)) {
-        call.respond({ kind: 'done' })
-        return
-      }
-      const limitMs = this.#pacer.drainLimitMs(replicas)
-      const barrier = this.#setBarrier(call, replicas, limitMs, true, () => call.respond({ kind: 'done' }))
-      this.#drains.set(barrier, round ?? call.caller)
-    }
-    if (round === undefined) this.#whenAdmitted(call, replicas, begin)
-    else begin()
-  }
-
-  endDrain(call: Call, round: number): void {
-    this.#endDrains(round)
-    call.respond({ kind: 'done' })
-  }
-
-  /** Ends the completed drains of a round. Other rounds keep theirs, or their pins would meet new transactions. */
-  #endDrains(round: DrainOwner): void {
-    for (const [drain, owner] of this.#drains) {
-      if (owner !== round || !drain.isSettled) continue
-      drain.end()
-      this.#drains.delete(drain)
-    }
-  }
-
-  /** Flushes a large overlay, and then waits for the pacer. Either `admitted` or a rejection responds to the call. */
-  #whenAdmitted(call: Call, replicas: readonly Replica[], admitted: () => void): void {
     const { clock, data, flush } = this.#options
     const rejectsOverdue = (): boolean => {
       const stuck = replicas.find((replica) => this.#pacer.hasOverdue(replica))
@@ -183,7 +148,7 @@ export class PinnedViews implements StoreService {
       isWaiting = false
       timer.cancel()
       if (rejection !== undefined) respondWithError(call, notReady(replicas[0]?.group ?? 0, rejection))
-      else if (!rejectsOverdue()) admitted()
+      else if (!rejectsOverdue()) call.respond({ kind: 'done' })
     }
     const timer = clock.after(ADMISSION_SHARE * (call.deadlineMs - call.arrivedMs), () =>
       end('the store is busy with writes and other snapshots'),
@@ -201,6 +166,32 @@ export class PinnedViews implements StoreService {
     })
   }
 
+  /** Responds once these shards can reach a write barrier quickly, and keeps rejecting transactions until the pin. */
+  drain(call: Call, replicas: readonly Replica[], round: number | undefined): void {
+    if (round === undefined)
+      respondWithError(call, clientTooOld('NOT_READY', 'a snapshot of several stores must be admitted first'))
+    else if (replicas.every(({ machine }) => machine.transactionStep === undefined)) call.respond({ kind: 'done' })
+    else {
+      const limitMs = this.#pacer.drainLimitMs(replicas)
+      const barrier = this.#setBarrier(call, replicas, limitMs, true, () => call.respond({ kind: 'done' }))
+      this.#drains.set(barrier, round)
+    }
+  }
+
+  endDrain(call: Call, round: number): void {
+    this.#endDrains(round)
+    call.respond({ kind: 'done' })
+  }
+
+  /** Ends the completed drains of a round. Other rounds keep theirs, or their pins would meet new transactions. */
+  #endDrains(round: number): void {
+    for (const [drain, owner] of this.#drains) {
+      if (owner !== round || !drain.isSettled) continue
+      drain.end()
+      this.#drains.delete(drain)
+    }
+  }
+
   revisions(call: Call, replicas: readonly Replica[], request: ViewRequest & { readonly kind: 'revisions' }): void {
     serveRevisions(this.#options, call, replicas, request)
   }
@@ -209,7 +200,7 @@ export class PinnedViews implements StoreService {
   pin(call: Call, replicas: readonly Replica[], request: PinRequest): void {
     this.#pin(call, replicas, request)
     // The pin's own barrier has taken over.
-    if (request.restMs > 0) this.#endDrains(request.round ?? call.caller)
+    if (request.round !== undefined) this.#endDrains(request.round)
   }
 
   #pin(call: Call, replicas: readonly Replica[], request: PinRequest): void {

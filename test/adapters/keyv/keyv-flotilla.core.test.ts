@@ -11,7 +11,7 @@ const INVALID = { code: 'INVALID_ARGUMENT' }
 const NAMESPACES = [undefined, 'a', 'ab', 'a:', 'a:b', 'a::b', 'a%3Ab', ':a', ':']
 const loadKeyv6 = () => loadKeyvPackage<{ Keyv: typeof Keyv5 }>('keyv6').Keyv
 
-/** The write path of the example adapter in the manual of release 0.3. */
+/** Stores entries under keyv's own keys, as `legacyKeys` expects them. */
 const exampleAdapter = () => ({
   get: async () => assert.fail(),
   set: async (key: string, value: string) => void (await client.put(`keyv/${key}`, value)),

@@ -12,7 +12,7 @@ import { temporaryStore } from '../support.ts'
 const client = await temporaryStore()
 const INVALID = { code: 'INVALID_ARGUMENT' }
 
-test('reads and removes the items of the example driver of release 0.3', async () => {
+test('reads and removes items that were stored directly', async () => {
   await client.put('unstorage/config:theme', '{"dark":true}')
   const storage = createStorage({ driver: flotillaDriver({ client }) })
   const read = () => Promise.all([storage.hasItem('config/theme'), storage.getItem('config/theme')])

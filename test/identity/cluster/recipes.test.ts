@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { LIMITS } from '../../../src/base/index.ts'
 import { clientScopeOf } from '../../../src/client/index.ts'
 import type { FlotillaError } from '../../../src/protocol/index.ts'
 import { campaign, type Item, leaderOf, Queue } from '../../../src/recipes/index.ts'
@@ -54,17 +53,16 @@ test('a worker continues in a new cluster, and ends no job there with a lease of
     assert.equal(errors.length, 2)
   }))
 
-test('the client-side protocol does not return a job if the cluster is replaced between its requests', () =>
+test('a job is not returned to a cluster that has replaced its own', () =>
   Site.run(async (site) => {
     await startSite(site)
     const db = await site.client()
-    // No leader serves a queue with such a name.
-    const queue = new Queue(db, 'q'.repeat(LIMITS.queueNameBytesMax + 1))
+    const queue = new Queue(db, 'q')
     await queue.push('a')
-    const returned = (await queue.take(TTL))?.giveBack()
+    const job = (await queue.take(TTL)) ?? assert.fail()
     // The same store stands in for a cluster in which the job's revisions recur.
     clientScopeOf(db)?.locks.clusterReplaced()
-    await returned
+    await job.giveBack()
     assert.deepEqual(await queue.counts(), { waiting: 0, active: 1, delayed: 0, dead: 0 })
   }))
 
@@ -75,7 +73,7 @@ test('a late job is not held if the cluster is replaced during its renewal', (t)
     const queue = new Queue(db, 'q')
     await queue.push('a')
     const locks = clientScopeOf(db)?.locks ?? assert.fail()
-    const leader = locks.leader ?? assert.fail()
+    const { leader } = locks
     const wait = leader.wait.bind(leader)
     t.mock.method(leader, 'wait', async (...call: Parameters<typeof wait>) => {
       const grant = await wait(...call)
@@ -83,7 +81,7 @@ test('a late job is not held if the cluster is replaced during its renewal', (t)
       return grant
     })
     // The same store stands in for the new cluster.
-    t.mock.method(leader, 'tryCall', async () => locks.clusterReplaced())
+    t.mock.method(leader, 'call', async () => locks.clusterReplaced())
     await assert.rejects(queue.take({ ttl: 4 }), { reason: 'cluster-replaced' })
   }))
 

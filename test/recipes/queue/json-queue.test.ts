@@ -7,7 +7,6 @@ import type { Schema } from '../../../src/client/index.ts'
 import { errorValue, FlotillaError } from '../../../src/protocol/index.ts'
 import { type JsonQueue, Queue } from '../../../src/recipes/index.ts'
 import { TestCluster } from '../../support/cluster/test-cluster.ts'
-import { countRequests, PROTOCOLS } from '../count-requests.ts'
 
 const CLUSTER = { stores: 1 }
 const EMPTY = { waiting: 0, active: 0, delayed: 0, dead: 0 }
@@ -55,84 +54,81 @@ async function workFor<Value>(queue: JsonQueue<Value, never>, durationMs: number
   return { values, failures }
 }
 
-for (const protocol of PROTOCOLS) {
-  for (const [kind, schemaOf] of Object.entries(SCHEMAS)) {
-    const scenario = (
-      name: string,
-      run: (queue: Queue, typed: JsonQueue<{ url: string }>, cluster: TestCluster) => Promise<void>,
-    ): void =>
-      void test(`${protocol}, ${kind} schema: ${name}`, () =>
-        TestCluster.with(CLUSTER, async (cluster) => {
-          const queue = new Queue(countRequests(cluster.client, protocol).client, 'q', { maxAttempts: 3, backoff: 0 })
-          await run(queue, queue.json(schemaOf()), cluster)
-        }))
+for (const [kind, schemaOf] of Object.entries(SCHEMAS)) {
+  const scenario = (
+    name: string,
+    run: (queue: Queue, typed: JsonQueue<{ url: string }>, cluster: TestCluster) => Promise<void>,
+  ): void =>
+    void test(`${kind} schema: ${name}`, () =>
+      TestCluster.with(CLUSTER, async (cluster) => {
+        const queue = new Queue(cluster.client, 'q', { maxAttempts: 3, backoff: 0 })
+        await run(queue, queue.json(schemaOf()), cluster)
+      }))
 
-    scenario('jobs are stored as input and delivered as output, in order', async (queue, typed, { client: db }) => {
-      await typed.push(linkTo('a'))
-      const stored = await queue.take(LEASE)
-      assert.equal(new TextDecoder().decode(stored?.value), '{"url":"https://a/"}')
-      await stored?.giveBack()
-      const job = await typed.take(LEASE)
-      assert.deepEqual([job?.value, job?.attempts, job?.signal.aborted], [{ url: 'a' }, 2, false])
-      await db.transact(async (tx) => {
-        await job?.doneIn(tx)
-        const reused = linkTo('')
-        for (const host of 'bcd') typed.pushIn(tx.json(), Object.assign(reused, linkTo(host)))
-        typed.pushIn(tx, linkTo('later'), { delay: 60_000 })
-      })
-      assert.deepEqual(await workFor(typed, 3_000), { values: [...'bcd'].map((url) => ({ url })), failures: [] })
-      assert.deepEqual([await typed.counts(), await typed.take(LEASE)], [{ ...EMPTY, delayed: 1 }, undefined])
+  scenario('jobs are stored as input and delivered as output, in order', async (queue, typed, { client: db }) => {
+    await typed.push(linkTo('a'))
+    const stored = await queue.take(LEASE)
+    assert.equal(new TextDecoder().decode(stored?.value), '{"url":"https://a/"}')
+    await stored?.giveBack()
+    const job = await typed.take(LEASE)
+    assert.deepEqual([job?.value, job?.attempts, job?.signal.aborted], [{ url: 'a' }, 2, false])
+    await db.transact(async (tx) => {
+      await job?.doneIn(tx)
+      const reused = linkTo('')
+      for (const host of 'bcd') typed.pushIn(tx.json(), Object.assign(reused, linkTo(host)))
+      typed.pushIn(tx, linkTo('later'), { delay: 60_000 })
     })
+    assert.deepEqual(await workFor(typed, 3_000), { values: [...'bcd'].map((url) => ({ url })), failures: [] })
+    assert.deepEqual([await typed.counts(), await typed.take(LEASE)], [{ ...EMPTY, delayed: 1 }, undefined])
+  })
 
-    scenario('an invalid value is refused, and fails its transaction', async (_, typed, { client: db }) => {
-      const wrong = { url: 1 } as never
-      await assert.rejects(typed.push(wrong), REFUSED)
-      await assert.rejects(typed.push(undefined as never), REFUSED)
-      const transaction = db.transact(async (tx) => {
-        tx.put('order', 'paid')
-        typed.pushIn(tx, linkTo('a'))
-        typed.pushIn(tx, wrong)
-      })
-      await assert.rejects(transaction, REFUSED)
-      assert.throws(() => typed.pushIn(db, linkTo('a')), REFUSED)
-      assert.deepEqual([await db.get('order'), await typed.counts()], [undefined, EMPTY])
+  scenario('an invalid value is refused, and fails its transaction', async (_, typed, { client: db }) => {
+    const wrong = { url: 1 } as never
+    await assert.rejects(typed.push(wrong), REFUSED)
+    await assert.rejects(typed.push(undefined as never), REFUSED)
+    const transaction = db.transact(async (tx) => {
+      tx.put('order', 'paid')
+      typed.pushIn(tx, linkTo('a'))
+      typed.pushIn(tx, wrong)
     })
+    await assert.rejects(transaction, REFUSED)
+    assert.throws(() => typed.pushIn(db, linkTo('a')), REFUSED)
+    assert.deepEqual([await db.get('order'), await typed.counts()], [undefined, EMPTY])
+  })
 
-    scenario('work reports invalid jobs, and keeps them as dead letters', async (queue, typed) => {
-      for (const value of INVALID) await queue.push(value)
-      await typed.push(linkTo('a'))
-      const { values, failures } = await workFor(typed, 15_000)
-      assert.deepEqual(values, [{ url: 'a' }])
-      for (const attempt of [1, 2, 3])
-        assert.deepEqual(
-          failures.flatMap(({ attempts, bytes }) => (attempts === attempt ? [bytes] : [])).sort(),
-          INVALID.toSorted(),
-        )
-      for (const { error, id, value } of failures) {
-        assert.deepEqual([error.code, error.details, value], ['INVALID_VALUE', { id }, undefined])
-        assert.doesNotMatch(error.message, /secret/)
-      }
-      const letters = await listOf(typed.deadLetters())
-      assert.deepEqual(letters.map(({ bytes }) => bytes).sort(), INVALID.toSorted())
-      for (const { error, value } of letters) assert.deepEqual([error?.code, value], ['INVALID_VALUE', undefined])
-      for (const [i, letter] of letters.entries())
-        assert.equal(await (i === 0 ? letter.retry() : letter.remove()), true)
-      assert.deepEqual([(await queue.take(LEASE))?.value, (await typed.counts()).dead], [letters[0]?.bytes, 0])
-    })
+  scenario('work reports invalid jobs, and keeps them as dead letters', async (queue, typed) => {
+    for (const value of INVALID) await queue.push(value)
+    await typed.push(linkTo('a'))
+    const { values, failures } = await workFor(typed, 15_000)
+    assert.deepEqual(values, [{ url: 'a' }])
+    for (const attempt of [1, 2, 3])
+      assert.deepEqual(
+        failures.flatMap(({ attempts, bytes }) => (attempts === attempt ? [bytes] : [])).sort(),
+        INVALID.toSorted(),
+      )
+    for (const { error, id, value } of failures) {
+      assert.deepEqual([error.code, error.details, value], ['INVALID_VALUE', { id }, undefined])
+      assert.doesNotMatch(error.message, /secret/)
+    }
+    const letters = await listOf(typed.deadLetters())
+    assert.deepEqual(letters.map(({ bytes }) => bytes).sort(), INVALID.toSorted())
+    for (const { error, value } of letters) assert.deepEqual([error?.code, value], ['INVALID_VALUE', undefined])
+    for (const [i, letter] of letters.entries()) assert.equal(await (i === 0 ? letter.retry() : letter.remove()), true)
+    assert.deepEqual([(await queue.take(LEASE))?.value, (await typed.counts()).dead], [letters[0]?.bytes, 0])
+  })
 
-    scenario('take rejects for an invalid job, which another schema can take later', async (queue, typed) => {
-      const { id } = await queue.push('{"url":1}')
-      await typed.push(linkTo('a'))
-      await assert.rejects(typed.take(LEASE), (error: FlotillaError) => {
-        assert.deepEqual([error.code, error.details], ['INVALID_VALUE', { id }])
-        assert.deepEqual((error.cause as { path: unknown }[])[0]?.path, ['url'])
-        return true
-      })
-      assert.deepEqual(await typed.counts(), { ...EMPTY, waiting: 1, delayed: 1 })
-      assert.deepEqual((await typed.take(LEASE))?.value, { url: 'a' })
-      assert.deepEqual((await queue.json().take({ ...LEASE, wait: 5_000 }))?.value, { url: 1 })
+  scenario('take rejects for an invalid job, which another schema can take later', async (queue, typed) => {
+    const { id } = await queue.push('{"url":1}')
+    await typed.push(linkTo('a'))
+    await assert.rejects(typed.take(LEASE), (error: FlotillaError) => {
+      assert.deepEqual([error.code, error.details], ['INVALID_VALUE', { id }])
+      assert.deepEqual((error.cause as { path: unknown }[])[0]?.path, ['url'])
+      return true
     })
-  }
+    assert.deepEqual(await typed.counts(), { ...EMPTY, waiting: 1, delayed: 1 })
+    assert.deepEqual((await typed.take(LEASE))?.value, { url: 'a' })
+    assert.deepEqual((await queue.json().take({ ...LEASE, wait: 5_000 }))?.value, { url: 1 })
+  })
 }
 
 test('an invalid job backs off even without a backoff, or by a longer one, until it is cancelled', () =>

@@ -7,7 +7,6 @@ import { type Cluster, createCluster, defineMachine } from '../../../src/index.t
 import { padded } from '../../../src/protocol/coordination/index.ts'
 import { Counter, campaign, type DeadLetter, type Item, Queue, Semaphore } from '../../../src/recipes/index.ts'
 import { scaled } from '../../support/scale.ts'
-import { countRequests } from '../count-requests.ts'
 
 const TAKE = { ttl: 600 }
 const HOUR_MS = 3_600_000
@@ -121,7 +120,7 @@ test('an id deduplicates and cancels a job in every state', async () => {
     }
   const pushes = await Promise.all(range(scaled(5)).map((value) => queue.push(value, { id: 'one' })))
   assert.equal(pushes.filter(({ added }) => added).length, 1)
-  assert.equal((await drain(new Queue(countRequests(db, 'client-side').client, 'ids'))).length, 1)
+  assert.equal((await drain(queue)).length, 1)
   assert.equal((await queue.push('again', { id: 'one' })).added, true)
 })
 
@@ -291,7 +290,7 @@ test('every argument of a recipe is honoured or rejected', async () => {
   })
 })
 
-test("an older client's job has no id that a push could duplicate, and purge removes the ids that it left", async () => {
+test('a job stored without an id has none that a push could duplicate, and purge removes ids without a job', async () => {
   const queue = new Queue(db, 'mixed')
   await db.put(`mixed/items/${padded(1)}`, 'old')
   await db.put('mixed/ids/done', `items/${padded(9)}`)
@@ -311,4 +310,19 @@ test('a worker reports a job that it could not complete', async () => {
     onError: (error) => void reasons.push((error as { reason: string }).reason),
   })
   assert.deepEqual(reasons, ['lease-lost'])
+})
+
+test('a name that no leader serves, and a client that Flotilla did not create, are rejected before any write', async () => {
+  const tenant = db.namespace('long/')
+  const name = 'é'.repeat(797)
+  const longest = new Queue(tenant, `${name}a`)
+  await longest.push('a')
+  assert.deepEqual(await drain(longest), ['a'])
+  assert.throws(() => new Queue(tenant, `${name}ab`), INVALID)
+  await assert.rejects(
+    tenant.transact(async (tx) => Queue.pushIn(tx, `${name}ab`, 'a')),
+    INVALID,
+  )
+  assert.equal(await tenant.count(), 1)
+  assert.throws(() => new Queue({ lock: db.lock } as never, 'q'), INVALID)
 })

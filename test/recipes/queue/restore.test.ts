@@ -3,18 +3,16 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Client, EntryOf } from '../../../src/client/index.ts'
-import { numberIn } from '../../../src/protocol/coordination/index.ts'
 import { Queue } from '../../../src/recipes/index.ts'
 import { TestCluster } from '../../support/cluster/test-cluster.ts'
-import { countRequests, PROTOCOLS } from '../count-requests.ts'
 
 const CLUSTER = { stores: 1 }
 const TAKE = { ttl: 600 }
 const ALL = { prefix: 'q/' }
 
-async function read(db: Client, range = ALL): Promise<EntryOf[]> {
+async function read(db: Client): Promise<EntryOf[]> {
   const entries: EntryOf[] = []
-  for await (const entry of db.scan(range)) entries.push(entry)
+  for await (const entry of db.scan(ALL)) entries.push(entry)
   return entries
 }
 
@@ -27,62 +25,44 @@ async function drain(queue: Queue): Promise<string> {
   return values.sort().join('')
 }
 
-for (const protocol of PROTOCOLS) {
-  const open = (db: Client): Queue => new Queue(countRequests(db, protocol).client, 'q', { maxAttempts: 1 })
+const open = (db: Client): Queue => new Queue(db, 'q', { maxAttempts: 1 })
 
-  test(`${protocol}: restored jobs of every state join the jobs pushed since the delete`, () =>
-    TestCluster.with(CLUSTER, async ({ client: db }) => {
-      // After the pause, neither the leader nor the client remembers a number, as in another cluster.
-      for (const pauseMs of [6_000, 0]) {
-        let queue = open(db)
-        const fill = async ([dead = '', delayed = '', ...waiting]: string): Promise<void> => {
-          for (const value of [dead, ...waiting]) await queue.push(value)
-          await (await queue.take(TAKE))?.giveBack()
-          await queue.push(delayed, { delay: 100 })
-        }
-        await fill('wxABC')
-        const backup = await read(db)
-        await db.deleteRange(ALL)
-        await sleep(pauseMs)
-        if (pauseMs > 0) queue = open(db)
-        await fill('yzDE')
-        await db.batch(backup.map(({ key, value }) => ({ op: 'put', key, value, ifAbsent: true })))
-        for await (const letter of queue.deadLetters()) await letter.retry()
-        await sleep(100)
-        assert.equal(await drain(queue), 'ABCDEwxyz')
-        await db.deleteRange(ALL)
-      }
-    }))
-
-  test(`${protocol}: numbers are consecutive, and do not repeat after the counter was set back`, () =>
-    TestCluster.with(CLUSTER, async ({ client: db }) => {
-      const queue = open(db)
-      const push = async (): Promise<number> => Number.parseInt((await queue.push('a')).id, 10)
-      const first = await push()
-      assert.deepEqual([await push(), await drain(queue)], [first + 1, 'aa'])
-      await db.put('q/last', String(first))
-      const third = await push()
-      assert(third > first + 1)
-      // Another producer uses a number, and an idle worker keeps the leader's state alive.
-      await db.increment('q/last')
-      await drain(queue)
-      await queue.take({ ...TAKE, wait: 6_000 })
-      await db.put('q/last', String(third))
-      assert((await push()) > third + 1)
-    }))
-}
-
-test('client-side producers raise the counter concurrently, and a retried push adds no job', () =>
+test('restored jobs of every state join the jobs pushed since the delete', () =>
   TestCluster.with(CLUSTER, async ({ client: db }) => {
-    const startedUs = Date.now() * 1_000
-    const push = (idempotencyKey: string) =>
-      new Queue(countRequests(db, 'client-side').client, 'q').push('a', { idempotencyKey })
-    const pushed = await Promise.all([...'abcdef'].map(push))
-    await sleep(6_000)
-    assert.deepEqual(await push('a'), pushed[0])
-    const numbers = (await read(db, { prefix: 'q/items/' })).map(({ key }) => numberIn(key))
-    assert.deepEqual(
-      numbers.map((number) => number > startedUs && number < Date.now() * 1_000),
-      Array(6).fill(true),
-    )
+    // After the pause, the leader remembers no number, as in another cluster.
+    for (const pauseMs of [6_000, 0]) {
+      const queue = open(db)
+      const fill = async ([dead = '', delayed = '', ...waiting]: string): Promise<void> => {
+        for (const value of [dead, ...waiting]) await queue.push(value)
+        await (await queue.take(TAKE))?.giveBack()
+        await queue.push(delayed, { delay: 100 })
+      }
+      await fill('wxABC')
+      const backup = await read(db)
+      await db.deleteRange(ALL)
+      await sleep(pauseMs)
+      await fill('yzDE')
+      await db.batch(backup.map(({ key, value }) => ({ op: 'put', key, value, ifAbsent: true })))
+      for await (const letter of queue.deadLetters()) await letter.retry()
+      await sleep(100)
+      assert.equal(await drain(queue), 'ABCDEwxyz')
+      await db.deleteRange(ALL)
+    }
+  }))
+
+test('numbers are consecutive, and do not repeat after the counter was set back', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const queue = open(db)
+    const push = async (): Promise<number> => Number.parseInt((await queue.push('a')).id, 10)
+    const first = await push()
+    assert.deepEqual([await push(), await drain(queue)], [first + 1, 'aa'])
+    await db.put('q/last', String(first))
+    const third = await push()
+    assert(third > first + 1)
+    // Another producer uses a number, and an idle worker keeps the leader's state alive.
+    await db.increment('q/last')
+    await drain(queue)
+    await queue.take({ ...TAKE, wait: 6_000 })
+    await db.put('q/last', String(third))
+    assert((await push()) > third + 1)
   }))

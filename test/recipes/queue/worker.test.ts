@@ -9,7 +9,7 @@ import { errorValue, FlotillaError } from '../../../src/protocol/index.ts'
 import { type Item, Queue, type WorkOptions } from '../../../src/recipes/index.ts'
 import { startStore } from '../../support/cluster/running-store.ts'
 import { TestCluster } from '../../support/cluster/test-cluster.ts'
-import { countRequests, PROTOCOLS } from '../count-requests.ts'
+import { countRequests } from '../count-requests.ts'
 
 const CLUSTER = { stores: 1 }
 const ONCE = { maxAttempts: 1 }
@@ -50,38 +50,36 @@ async function queueOfOne(client: Client): Promise<Queue> {
   return queue
 }
 
-for (const protocol of PROTOCOLS) {
-  test(`${protocol}: a worker fills all its slots, and afterwards polls like a single slot`, () =>
-    TestCluster.with(CLUSTER, async ({ client: db }) => {
-      const idleRequests = async (concurrency: number): Promise<number> => {
-        const counted = countRequests(db, protocol)
-        const name = `q${concurrency}`
-        await Promise.all(Array.from({ length: concurrency + 1 }, () => new Queue(db, name).push('a')))
-        // The first slot frees alone, so its take is full, and further takes start on the empty queue.
-        const handler = (_: Item, delivery: number) => sleep(1_000 + 100 * Math.min(delivery, 4))
-        const working = workFor(new Queue(counted.client, name), 12_000, handler, { concurrency })
-        await sleep(900)
-        assert.deepEqual(await new Queue(db, name).counts(), { ...EMPTY, active: concurrency, waiting: 1 })
-        await sleep(2_600)
-        const before = counted.requests
-        assert.equal((await working).length, concurrency + 1)
-        return counted.requests - before
-      }
-      const [one, many] = [await idleRequests(1), await idleRequests(protocol === 'leader' ? 120 : 10)]
-      assert(many <= 1.5 * one, `${many} requests instead of ${one}`)
-    }))
+test('a worker fills all its slots, and afterwards polls like a single slot', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const idleRequests = async (concurrency: number): Promise<number> => {
+      const counted = countRequests(db)
+      const name = `q${concurrency}`
+      await Promise.all(Array.from({ length: concurrency + 1 }, () => new Queue(db, name).push('a')))
+      // The first slot frees alone, so its take is full, and further takes start on the empty queue.
+      const handler = (_: Item, delivery: number) => sleep(1_000 + 100 * Math.min(delivery, 4))
+      const working = workFor(new Queue(counted.client, name), 12_000, handler, { concurrency })
+      await sleep(900)
+      assert.deepEqual(await new Queue(db, name).counts(), { ...EMPTY, active: concurrency, waiting: 1 })
+      await sleep(2_600)
+      const before = counted.requests
+      assert.equal((await working).length, concurrency + 1)
+      return counted.requests - before
+    }
+    const [one, many] = [await idleRequests(1), await idleRequests(120)]
+    assert(many <= 1.5 * one, `${many} requests instead of ${one}`)
+  }))
 
-  test(`${protocol}: a throttled handler or renewal costs no attempt`, (t) =>
-    TestCluster.with(CLUSTER, async ({ client: db }) => {
-      const queue = await queueOfOne(countRequests(db, protocol).client)
-      t.mock.method(db, 'touch', () => failure('OVERLOADED'))
-      const handler = async ({ signal }: Item, delivery: number): Promise<void> => {
-        if (delivery === 1) await failure('OVERLOADED')
-        if (delivery === 2) await sleep(60_000, undefined, { signal })
-      }
-      assert.deepEqual([await workFor(queue, 10_000, handler, { ttl: 2 }), await queue.counts()], [[1, 1, 1], EMPTY])
-    }))
-}
+test('a throttled handler or renewal costs no attempt', (t) =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const queue = await queueOfOne(countRequests(db).client)
+    t.mock.method(db, 'touch', () => failure('OVERLOADED'))
+    const handler = async ({ signal }: Item, delivery: number): Promise<void> => {
+      if (delivery === 1) await failure('OVERLOADED')
+      if (delivery === 2) await sleep(60_000, undefined, { signal })
+    }
+    assert.deepEqual([await workFor(queue, 10_000, handler, { ttl: 2 }), await queue.counts()], [[1, 1, 1], EMPTY])
+  }))
 
 test('a job that always throws backs off, unless the backoff is 0', () =>
   TestCluster.with(CLUSTER, async ({ client: db }) => {
@@ -101,13 +99,6 @@ test('a take that is throttled beyond the TTL, and a completion that is for a mi
       if (name === 'queues/done' && Date.now() < untilMs) await failure('OVERLOADED')
     })
     assert.deepEqual([await workFor(queue, 8_000, undefined, { ttl: 5 }), await queue.counts()], [[1], EMPTY])
-  }))
-
-test('an attempt is also refunded through a gateway that rejects the reason', (t) =>
-  TestCluster.with(CLUSTER, async (cluster) => {
-    const queue = await queueOfOne(cluster.client)
-    intercept(t, cluster, (_, fields) => 'reason' in fields && failure('INVALID_ARGUMENT'))
-    assert.deepEqual(await workFor(queue, 3_000, (_, delivery) => delivery === 1 && failure('OVERLOADED')), [1, 1])
   }))
 
 test('a busy worker outlasts an outage, and closing its namespace ends it and releases all its jobs', (t) =>

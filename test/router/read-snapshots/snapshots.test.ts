@@ -18,31 +18,18 @@ function steps(request: Request): string {
   return request.kind === 'view' ? request.step : request.kind
 }
 
-test('an older store is reported before any write barrier is set', async () => {
-  const asked: string[] = []
-  const { router, clock } = makeRouter((request) => {
-    asked.push(steps(request))
-    const message = 'the request cannot be read: kind 26 that only a newer release knows; upgrade this store'
-    return { kind: 'error', error: errorValue('INVALID_ARGUMENT', message) }
-  })
-  const { error } = await failure(clock, router.snapshot(ALL))
-  assert.equal(error.code, 'NOT_READY')
-  assert.equal(error.reason, 'upgrade-required')
-  assert.match(error.message, /s1 .*older release/)
-  assert.equal(error.retryable, false)
-  assert.deepEqual(asked, ['pin'])
-})
-
-test('a discard succeeds at once if an older store keeps the range', async () => {
+test('a store that lacks a step of a snapshot is named, and the step is neither repeated nor skipped', async () => {
   const asked: string[] = []
   const { router, clock } = makeRouter((request) => {
     asked.push(request.kind)
-    if (request.kind === 'pin') return PINNED
+    if (asked.length === 2) return PINNED
     return { kind: 'error', error: errorValue('INVALID_ARGUMENT', 'unknown kind', { reason: 'upgrade-required' }) }
   })
+  const { error } = await failure(clock, router.snapshot(ALL))
+  assert.deepEqual([error.code, error.reason, asked], ['NOT_READY', 'upgrade-required', ['pin']])
+  assert.match(error.message, /s1 .*older release/)
   const snapshot = await answer(clock, router.snapshot(ALL))
-  await answer(clock, snapshot.discard({ start: 'a', end: 'b' }, {}))
-  assert.deepEqual(asked, ['pin', 'discard-view-range'])
+  assert.equal((await failure(clock, snapshot.discard(ALL, { timeoutMs: 1 }))).error.reason, 'upgrade-required')
 })
 
 test('the id of a closed snapshot is reported as lost, as by any other router', async () => {

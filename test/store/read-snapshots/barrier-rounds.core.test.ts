@@ -176,23 +176,14 @@ test('transactions keep two thirds of their rate beside readers of overlapping r
   }, starts.slice(1))
 })
 
-test('the stores also limit the barriers of routers before 0.7.0, which do not ask for admission', () =>
+test('a drain that was not admitted tells its client to upgrade, and blocks nothing', () =>
   withLeaders(async (cluster, leaders) => {
-    const askAll = async (request: (leader: Leader, i: number) => Request): Promise<Reply[]> => {
-      await sleep(DELAY_MS)
-      const replies = await Promise.all(leaders.map((leader, i) => cluster.ask(leader.store, request(leader, i))))
-      await sleep(DELAY_MS)
-      for (const reply of replies) assert.notEqual(reply.kind, 'error', JSON.stringify(reply))
-      return replies
-    }
-    const read = async (): Promise<void> => {
-      await askAll(({ shards }) => ({ kind: 'drain', shards }))
-      const pins = await askAll(({ shards }) => ({ kind: 'pin', shards, ...ALL, restMs: 100 }))
-      const views = pins.map((reply) => (reply.kind === 'pinned' ? reply.view : 0))
-      for (const step of ['release', 'close'] as const)
-        await askAll((_, i) => ({ kind: 'view', view: views[i] as number, step }))
-    }
-    await assertKeepsRate(cluster, Array(25).fill(read))
+    const { store, shards } = leaders[0] ?? assert.fail()
+    const reply = await cluster.ask(store, { kind: 'drain', shards })
+    assert(reply.kind === 'error', 'the drain must be rejected')
+    assert.deepEqual([reply.error.code, reply.error.reason], ['NOT_READY', undefined])
+    assert.match(reply.error.message, /upgrade this client$/)
+    assert.equal((await cluster.leader(shards[0]?.shard ?? assert.fail())).barrier, undefined)
   }))
 
 test('concurrent calls share one round, and closing or discarding one snapshot leaves the others intact', () =>
@@ -265,24 +256,6 @@ test("the further views of a pin count for a token's share, but retain no more m
   assert.equal(furtherUsage(usage, 2_000, [], [], 4 << 20).length, 819)
   assert.equal(furtherUsage(usage, 5, [], [], 4 << 20).length, 5)
 })
-
-test('only a store before 0.7.0 gets a pin for each call of a round', () =>
-  withLeaders(async (cluster) => {
-    const asked: string[] = []
-    const askedOfCurrent: (number | undefined)[] = []
-    onRequest(cluster, (request, store) => {
-      if (store === 's1' && request.kind === 'pin') askedOfCurrent.push(request.furtherViews)
-      if (store !== 's2') return undefined
-      if (request.kind === 'drain') asked.push('drain')
-      if (request.kind === 'pin') asked.push(`pin ${request.furtherViews}`)
-      if (request.kind !== 'admit-barrier' && request.kind !== 'await-barrier') return undefined
-      return { kind: 'error', error: errorValue('INVALID_ARGUMENT', 'unknown kind', { reason: 'upgrade-required' }) }
-    })
-    await Promise.all([0, 1].map(() => readerOf(cluster.router, 0)([])))
-    assert.deepEqual(asked, ['drain', 'pin 0', 'pin 0'])
-    assert.deepEqual(askedOfCurrent, [1])
-    await repeat(cluster, Array(5).fill(readerOf(cluster.router, 0)), PERIOD_MS / 2)
-  }))
 
 test('a drain waits for a prepare that is still in the log, and lasts until the pin of its own round', () =>
   withLeaders(async (cluster, leaders) => {

@@ -17,7 +17,6 @@ import {
   type StoreInstance,
   type SupportItem,
   UNREAD,
-  withTtls,
 } from '../../../src/protocol/index.ts'
 import type { Entry, MembershipState, Message } from '../../../src/raft/index.ts'
 import { compareReply, compareRequest } from './comparison-arbitraries.ts'
@@ -211,7 +210,7 @@ export const hotRequest: fc.Arbitrary<Request> = fc
       const write = isAsked ? ({ ...bare, withPlace: true, origin } as const) : bare
       return isDeferrable ? { ...write, isDeferrable, usesReserve: true, isControl: true, tokenName: 'app' } : write
     }
-    const request = isAsked ? withTtls(bare, true) : bare
+    const request = isAsked && (bare.kind === 'get' || bare.kind === 'scan') ? { ...bare, withTtls: true } : bare
     if (!isLinearizableRead(request)) return request
     const vouched = word === undefined ? request : { ...request, voucher: word }
     const isOfOne = vouched.kind === 'get' && vouched.keys.length === 1

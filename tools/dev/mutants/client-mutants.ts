@@ -51,7 +51,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     breaks: 'a write is applied at most once',
   },
   {
-    id: 'trust an error page from an older gateway',
+    id: 'trust an error page without a label',
     area: 'client',
     file: 'src/client/http/transport/transport.ts',
     before: "attempt.withOutcome('unknown')",

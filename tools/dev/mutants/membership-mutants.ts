@@ -197,9 +197,9 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
   {
     id: 'return a job in a new cluster',
     area: 'cluster identity',
-    file: 'src/recipes/queue/fallback/deliveries.ts',
-    before: 'leaseOf(lock).revision',
-    after: 'lock.token',
+    file: 'src/recipes/queue/item.ts',
+    before: '    leaseOf(lock)\n',
+    after: '',
     breaks: 'a delivery is valid only in its own cluster',
   },
 ]

@@ -85,14 +85,6 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     breaks: 'a stuck transaction costs the others one drain',
   },
   {
-    id: 'drain for an older router without admission',
-    area: 'snapshots',
-    file: 'src/store/read-snapshots/pinned-views.ts',
-    before: 'if (round === undefined) this.#whenAdmitted',
-    after: 'if (round === 0) this.#whenAdmitted',
-    breaks: 'the stores limit the barriers of every router',
-  },
-  {
     id: 'end a drain while a prepare is in the log',
     area: 'snapshots',
     file: 'src/store/read-snapshots/shared-barrier.ts',

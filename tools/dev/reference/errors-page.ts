@@ -3,7 +3,7 @@ import { ERROR_TABLE, type ErrorValue, PROCESS_ERRORS } from '../../../src/proto
 import { code, MADE, table } from './markdown.ts'
 
 const REASONS: Readonly<Record<NonNullable<ErrorValue['reason']>, string>> = {
-  'upgrade-required': 'a store runs an older release.',
+  'upgrade-required': 'a store or gateway lacks the request, because it has not been upgraded yet.',
   'format-pending': 'the cluster is adopting the format that the request needs.',
   'too-many-shards': 'a watch is too wide to be resumed over HTTP.',
   'not-an-integer': 'the value to increment is not a decimal integer.',

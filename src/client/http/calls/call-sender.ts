@@ -1,4 +1,4 @@
-/** Sends calls in batches, or on their own routes if the gateway or a proxy does not accept `POST /calls`. */
+/** Sends calls in batches, or on their own routes if a proxy or middleware does not accept `POST /calls`. */
 import { utf8Encode } from '../../../base/index.ts'
 import { CALLS_TYPE } from '../../../protocol/calls/index.ts'
 import { randomName } from '../../web-world.ts'
@@ -17,7 +17,7 @@ import { Batcher, type Fallback } from './batcher.ts'
 import { type CallRequest, isRetriedWrite } from './pending-call.ts'
 import { encodeBody } from './request-body.ts'
 
-/** After this time the route is tried again, because the gateways may have been upgraded. */
+/** After this time the route is tried again, because the proxy may have been reconfigured. */
 const UNBATCHED_MS = 30_000
 const KEY_PATH = '/kv64/'
 /** With its framing, a larger put may exceed 1 MiB, the default body limit of nginx, although its bare value fits. */
@@ -36,17 +36,9 @@ export class CallSender {
 
   /** Like `HttpTransport.send`. Header names must be lower-case. */
   send(request: CallRequest): Promise<HttpResponse> {
+    // An idempotency key allows a second attempt with the bare value.
     const needsKey = request.method === 'PUT' && isLarge(request) && request.headers?.['idempotency-key'] === undefined
-    return needsKey ? this.#sendLargePut(request) : this.#send(request)
-  }
-
-  /** An idempotency key allows a second attempt with the bare value. Release 0.1 rejects such keys. */
-  async #sendLargePut(request: CallRequest): Promise<HttpResponse> {
-    const deadlineMs = this.#timers.nowMs() + request.timeoutMs
-    const response = await this.#send(withIdempotencyKey(request))
-    const code = response.hadNoEffect ? response.problem?.code : undefined
-    if (code !== 'INVALID_ARGUMENT' && code !== 'NOT_READY') return response
-    return await this.#send({ ...request, timeoutMs: deadlineMs - this.#timers.nowMs() })
+    return this.#send(needsKey ? withIdempotencyKey(request) : request)
   }
 
   #send(request: CallRequest): Promise<HttpResponse> {
@@ -113,7 +105,7 @@ export class CallSender {
   }
 
   #sendAlone(call: CallRequest): Promise<HttpResponse> {
-    // The CORS configuration of an older gateway or of a proxy may not allow these optional headers.
+    // The CORS configuration of an application or a proxy may not allow these optional headers.
     const { 'flotilla-attempt-id': _attempt, 'request-id': _request, ...portable } = call.headers ?? {}
     const headers = this.#transport.wire.isBrowser ? portable : call.headers
     const abandonIf: HttpRequest['abandonIf'] = isRetriedWrite(call) ? ['not-ready', 'unresponsive'] : ['not-ready']

@@ -18,12 +18,17 @@ export function rejectMisdirected(endpoint: string, { method, path }: HttpReques
   throw new WireError(`a proxy returned the response to ${label}`, true)
 }
 
-/** Gateways before 0.5.0 do not name the request, so an error that a GET can also receive is ambiguous. */
-export function mayBeErrorPage({ path }: HttpRequest, { headers, status, problem }: HttpResponse): boolean {
+/** A proxy or CORS may hide the name of the request. An error that a GET can also receive is then ambiguous. */
+export function mayBeErrorPage({ headers, status, problem }: HttpResponse): boolean {
   if (problem === undefined || headers[LABEL_HEADER] !== undefined) return false
   if (needsUpgrade(problem.reason)) return false
   const isUnrouted = problem.code === 'ROUTE_NOT_FOUND' || problem.code === 'METHOD_NOT_ALLOWED'
-  // A gateway sends neither header. Older ones lack many administrative routes.
-  if ((headers.server ?? headers.via) === undefined) return isUnrouted && !path.startsWith('/admin/')
+  // A gateway sends neither header.
+  if ((headers.server ?? headers.via) === undefined) return isUnrouted
   return isUnrouted || problem.code === 'KEY_NOT_FOUND' || status === 401 || status === 403 || isUnavailable(status)
+}
+
+/** Whether the gateway lacks the request's route. With a wrong base path in the address, it names another route. */
+export function lacksRoute({ method, path }: HttpRequest, { headers, problem }: HttpResponse): boolean {
+  return problem?.code === 'ROUTE_NOT_FOUND' && headers[LABEL_HEADER] === requestLabel(method, path)
 }

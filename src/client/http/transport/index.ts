@@ -1,4 +1,5 @@
 /** The HTTP transport that the SDK and the CLI share. It uses only web-standard APIs. */
+export { lacksRoute } from './attribution.ts'
 export type { BoundCluster } from './cluster-binding.ts'
 export { fetchWire } from './fetch-wire.ts'
 export {

@@ -32,7 +32,7 @@ export interface HttpRequest {
   /** Ends a pending write, with an unknown outcome, if its gateway is in one of these states and another is ready. */
   readonly abandonIf?: readonly Unhealthy[]
   /**
-   * Set if a gateway or proxy may lack the route. The response to a write cannot prove that, so an endpoint's first write
+   * Set if a proxy may reject the route. The response to a write cannot prove that, so an endpoint's first write
    * follows a probe: the same request without a body, which must have no effect.
    */
   readonly probesRoute?: boolean | undefined

@@ -5,7 +5,8 @@
  * certainly had no effect: it was never sent, or the gateway rejected it with outcome `none`.
  */
 import { createParser } from 'eventsource-parser'
-import { Cancellation, type CancelSignal, onAbort, type Timer } from '../../../base/index.ts'
+import { Cancellation, type CancelSignal, onAbort, RELEASE, type Timer } from '../../../base/index.ts'
+import { releaseHeader } from '../../../protocol/calls/index.ts'
 import { mayBeErrorPage, rejectMisdirected } from './attribution.ts'
 import { type BindingOptions, CLUSTER_HEADER, ClusterBinding } from './cluster-binding.ts'
 import { EndpointHealth, type ProbeFailure } from './endpoint-health.ts'
@@ -102,7 +103,8 @@ export class HttpTransport {
   constructor({ endpoints, wire, timers, token, headers, maxConnections, binding }: HttpTransportOptions) {
     this.wire = wire
     this.#timers = timers
-    this.#headers = token === undefined ? { ...headers } : { ...headers, authorization: `Bearer ${token.trim()}` }
+    const common = { ...headers, ...releaseHeader(RELEASE, wire.isBrowser) }
+    this.#headers = token === undefined ? common : { ...common, authorization: `Bearer ${token.trim()}` }
     this.#maxConnections = maxConnections
     this.#pool = new RequestPool(maxConnections ?? POOL_DEFAULT, timers)
     const bases = [...new Set(endpoints.map((url) => url.replace(/\/+$/, '')))]
@@ -268,7 +270,7 @@ export class HttpTransport {
       if (failure !== undefined) return failure
     }
     const attempt = await this.#exchange(endpoint, request, deadlineMs, controller)
-    return isResponse(attempt) && mayBeErrorPage(request, attempt) ? attempt.withOutcome('unknown') : attempt
+    return isResponse(attempt) && mayBeErrorPage(attempt) ? attempt.withOutcome('unknown') : attempt
   }
 
   /** Returns the failure to report for the unsent write, or undefined if the write should be sent. */
@@ -285,9 +287,7 @@ export class HttpTransport {
     if (write.aborted) return { endpoint, reason: String(write.reason), isTimeout: false, maybeSent: false }
     if (!isResponse(probe)) return probe.isTimeout || !probe.maybeSent ? { ...probe, maybeSent: false } : undefined
     this.wasAuthorised ||= probe.ok && probe.isVerified
-    // Gateways before 0.5.0 reject the padding, which also shows that it arrived.
-    if (padding.length > 0 && (probe.ok || probe.problem?.code === 'INVALID_ARGUMENT'))
-      this.#acceptRoute(endpoint + request.path, padding.length)
+    if (padding.length > 0 && probe.ok) this.#acceptRoute(endpoint + request.path, padding.length)
     return probe.status === 401 || isBodyRejection(probe) || isRouteRejection(probe)
       ? probe.withOutcome('none')
       : undefined

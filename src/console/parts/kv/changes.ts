@@ -1,7 +1,4 @@
-/**
- * A live list of key changes. It starts only on request, because a cluster's first watch can upgrade its format
- * version.
- */
+/** A live list of key changes. It starts only on request, because a watch makes the stores retain their changes. */
 
 import type { Change } from '../../api/shapes.ts'
 import { follow, type StreamedMessage, type StreamState } from '../../api/stream.ts'

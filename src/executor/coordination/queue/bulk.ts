@@ -54,7 +54,7 @@ export async function purge(
   return { count, next: null }
 }
 
-/** Deletes the ids of the jobs that older workers have completed. Returns where to continue. */
+/** Deletes the entries of `ids/` whose job no longer exists. Returns where to continue. */
 async function sweepIds({ draft, keys }: JobTable, start: Key, end: Key): Promise<Key | undefined> {
   const page = await draft.scan(start, end, PAGE_ITEMS)
   for (const { key } of page.items) {

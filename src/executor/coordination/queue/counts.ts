@@ -36,7 +36,7 @@ export async function countJobs(
   return { waiting: Math.max(0, items - active) + due, active, delayed, dead, oldestAge }
 }
 
-/** Returns 0 if no job is waiting or active, or an older client pushed the first. */
+/** Returns 0 if no job is waiting or active, or the first has no stored time. */
 async function oldestSinceMs(draft: Draft, keys: QueueLayout, wallMs: number): Promise<number> {
   const [due] = (await draft.list(keys.scheduled, keys.dueEnd(wallMs), 1)).items
   const [item] = (await draft.list(keys.items, `${keys.items}:`, 1)).items

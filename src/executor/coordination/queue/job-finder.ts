@@ -140,7 +140,7 @@ export class JobFinder {
     const behind = await this.#findUntaken()
     if (behind.length < PAGE_ITEMS) hints.behind = [...new Set([...behind, ...hints.behind])].sort()
     else hints.head = behind[0] ?? hints.head
-    // An older client may have moved due jobs since the scan.
+    // Another writer may have moved due jobs since the scan.
     this.#isScanned = false
     const nowMs = this.#clock.nowMs()
     hints.refreshAtMs =

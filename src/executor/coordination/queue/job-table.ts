@@ -84,7 +84,7 @@ export class JobTable {
     return state
   }
 
-  /** Returns the key of the job with this id, and fetches its companions. An older client's job has no stored id. */
+  /** Returns the key of the job with this id, and fetches its companions. A job may have no stored id. */
   async locate(id: string, isStoredOnly = false): Promise<Key | undefined> {
     const { draft, keys } = this
     const index = id.length <= LIMITS.jobIdCharsMax ? [keys.idKey(id)] : []

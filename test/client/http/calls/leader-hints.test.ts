@@ -13,7 +13,7 @@ const HOSTS = ['a', 'b', 'c']
 const REJECTED = Buffer.from(JSON.stringify({ status: 503, code: 'DRAINING', outcome: 'none', retryable: true }))
 const TOUCHED = Buffer.from(JSON.stringify({ results: [{ ok: true, found: true }], token: 1, ok: true }))
 
-type Fault = 'refused' | 'reset' | 'hung' | 'draining' | 'older'
+type Fault = 'refused' | 'reset' | 'hung' | 'draining' | 'hintless'
 
 /** Each host is named after its store, which at first leads the keys that start with that name. */
 class Gateways {
@@ -58,7 +58,7 @@ class Gateways {
       const key = Buffer.from(path.split(/[/?]/)[2] ?? '', 'base64url').toString('latin1')
       const index = this.shards.findLastIndex(({ start }) => start <= key)
       if (this.shards[index]?.leader !== store) this.forwarded++
-      if ((flags & FLAG_HINT) === 0 || fault === 'older') return result
+      if ((flags & FLAG_HINT) === 0 || fault === 'hintless') return result
       this.hints++
       return { ...result, headers: { store, ...this.shards[index], end: this.shards[index + 1]?.start } }
     })
@@ -245,8 +245,8 @@ scenario("releases at a leader's hung gateway do not delay a renewal", async (ga
   await releases
 })
 
-scenario('a leader that is unlisted or has an older gateway is reached by forwarding', async (gateways) => {
-  gateways.faults.set('b', 'older')
+scenario('a leader that is unlisted or whose gateway sends no hints is reached by forwarding', async (gateways) => {
+  gateways.faults.set('b', 'hintless')
   const client = gateways.connect(['a', 'b'])
   await gateways.warmUp(client)
   await putForSeconds(client, 15, HOSTS)

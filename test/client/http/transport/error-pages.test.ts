@@ -28,18 +28,18 @@ function errorPages(base: string): [string, Page][] {
     ]),
     ...['/50x.html', '/livez', '/batch'].map((path): [string, Page] => [`gateway ${path}`, () => fetch(base + path)]),
     ['gateway 429', problem(429, 'OVERLOADED', LABEL)],
-    ['older 404', problem(404, 'ROUTE_NOT_FOUND')],
-    ['older 401', problem(401, 'UNAUTHENTICATED', { server: 'nginx' })],
-    ['older 429', problem(429, 'OVERLOADED', { via: '1.1 proxy' })],
-    ['older 429 as 502', problem(429, 'OVERLOADED', {}, 502)],
-    ['older 404 as 200', problem(404, 'ROUTE_NOT_FOUND', {}, 200)],
+    ['unlabelled 404', problem(404, 'ROUTE_NOT_FOUND')],
+    ['unlabelled 401', problem(401, 'UNAUTHENTICATED', { server: 'nginx' })],
+    ['unlabelled 429', problem(429, 'OVERLOADED', { via: '1.1 proxy' })],
+    ['unlabelled 429 as 502', problem(429, 'OVERLOADED', {}, 502)],
+    ['unlabelled 404 as 200', problem(404, 'ROUTE_NOT_FOUND', {}, 200)],
   ]
 }
 
 test('behind a proxy', async (t) => {
   const { base } = await startStore(t)
   let nextPage: Page | undefined
-  /** Two addresses allow failover. The routes that match `missing` respond as in an older release. */
+  /** Two addresses allow failover. The proxy does not forward the routes that match `missing`. */
   const open = (missing?: RegExp, bodyBytesMax = 2 ** 20) => {
     const wire = fetchWire(async (url, init) => {
       const { pathname, search } = new URL(url)
@@ -82,14 +82,6 @@ test('behind a proxy', async (t) => {
       nextPage = page
       assert.equal(await db.increment(name, -30, { idempotencyKey: name }), -30, name)
     }
-  })
-
-  await t.test('a gateway without the queue and lock routes is detected before a write is sent', async () => {
-    await using db = open(/^\/(calls|queues|locks)/)
-    await new Queue(db, 'older').push('job')
-    await using other = open(/^\/(calls|queues|locks)/)
-    await (await other.lock('lock', { ttl: 60 })).release()
-    assert.equal((await new Queue(other, 'older').counts()).waiting, 1)
   })
 
   await t.test('after an oversized put, the list size is probed again and calls are still combined', async (t) => {

@@ -3,10 +3,9 @@
  * As in Lamport's bakery algorithm, its number exceeds all that existed when it arrived, so key order is arrival order
  * even if a split divides the line.
  */
-import { type Clock, LIMITS, type Timer, utf8Decode } from '../../../base/index.ts'
-import { TICKET_PREFIX } from '../../../protocol/coordination/index.ts'
-import type { Client, RequestOptions } from '../../types.ts'
-import type { KeyPrefix } from '../../views/key-prefix.ts'
+import { type Clock, LIMITS, type Timer, utf8Decode } from '../../base/index.ts'
+import type { Client, KeyPrefix, RequestOptions } from '../../client/index.ts'
+import { TICKET_PREFIX } from '../../protocol/coordination/index.ts'
 
 /** The colon follows the digits. */
 const TICKET_END = `${TICKET_PREFIX}:`

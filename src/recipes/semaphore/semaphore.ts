@@ -1,7 +1,16 @@
-import { present } from '../base/index.ts'
-import { type Client, type Lock, type LockOptions, rejectUnknownFields } from '../client/index.ts'
-import { FlotillaError } from '../protocol/error-api/index.ts'
-import { REQUEST_OPTIONS, requestOf, tryLock, waitLinesOf, world } from './coordination.ts'
+import { present } from '../../base/index.ts'
+import {
+  type Client,
+  type Lock,
+  type LockOptions,
+  type RequestOptions,
+  randomName,
+  rejectUnknownFields,
+  toCallOptions,
+} from '../../client/index.ts'
+import { FlotillaError } from '../../protocol/error-api/index.ts'
+import { ignoreFailedCondition, REQUEST_OPTIONS, world } from '../coordination.ts'
+import { WaitLines } from './wait-line.ts'
 
 /**
  * All users must agree on `permits`. An increase takes effect for each user that adopts it, and a decrease only once
@@ -15,6 +24,9 @@ export interface SemaphoreOptions {
 }
 
 const PERMITS_MAX = 1_000
+
+/** All semaphores of a client share their lines, and therefore their watches. */
+const waitLines = new WeakMap<Client, WaitLines>()
 
 /**
  * A distributed semaphore, implemented as one lock per permit under a common prefix.
@@ -43,16 +55,10 @@ export class Semaphore {
   async acquire(options: Partial<LockOptions> = {}): Promise<Lock> {
     const request = requestOf(options as LockOptions)
     const { wait = Number.POSITIVE_INFINITY, ...rest } = options
-    const permit = await waitLinesOf(this.#client).wait(
-      // The colon follows the digits.
-      { base: `${this.#prefix}/`, end: ':', wakes: (_, { type }) => type === 'delete' },
-      {
-        request,
-        waitMs: wait,
-        failsFast: true,
-        attempt: () => this.tryAcquire(rest),
-      },
-    )
+    const lines = waitLines.get(this.#client) ?? new WaitLines(this.#client, randomName())
+    waitLines.set(this.#client, lines)
+    const permit = await lines.wait(`${this.#prefix}/`, { request, waitMs: wait, attempt: () => this.tryAcquire(rest) })
+    // The last attempt ignores the line, so that a dead waiter cannot make a free permit appear to be held.
     const last = permit ?? (await this.tryAcquire(rest))
     if (last !== undefined) return last
     const message = 'all permits of the semaphore are held'
@@ -72,8 +78,15 @@ export class Semaphore {
       if (free.length === 0) return undefined
       // A random choice keeps concurrent callers apart.
       const key = present(free[world.random.below(free.length)], 'a free permit')
-      const lock = await tryLock(this.#client, key, { ...options, ttl })
+      const lock = await this.#client.lock(key, { ...options, ttl, wait: 0 }).catch(ignoreFailedCondition)
       if (lock !== undefined) return lock
     }
   }
+}
+
+/** Validates lock options, and returns those that apply to every request. */
+function requestOf(options: LockOptions): RequestOptions {
+  toCallOptions('lock', options)
+  const { ttl: _, wait: __, holder: ___, ...request } = options
+  return request
 }

@@ -1,5 +1,5 @@
 /** An interruptible sleep that remembers notifications, so that none is lost between a check and the sleep. */
-import { type Clock, onAbort } from '../../../base/index.ts'
+import { type Clock, onAbort } from '../../base/index.ts'
 
 /** Reaches a sleeper whatever topic it waits for. */
 export const ANY_TOPIC = '*'
@@ -18,23 +18,22 @@ export class Wakeup {
     this.#check?.()
   }
 
-  /** Returns true if `topic` was notified since the previous sleep, and false after the delay or an abort. */
-  async sleep(topic: string, delayMs: number, signal?: AbortSignal): Promise<boolean> {
+  /** Ends after the delay, on an abort, or once `topic` has been notified since the previous sleep. */
+  async sleep(topic: string, delayMs: number, signal?: AbortSignal): Promise<void> {
     const cleanups: (() => void)[] = []
-    const isNotified = await new Promise<boolean>((resolve) => {
-      const timer = this.#timers.after(delayMs, () => resolve(false))
+    await new Promise<void>((resolve) => {
+      const timer = this.#timers.after(delayMs, resolve)
       cleanups.push(
         () => timer.cancel(),
-        onAbort(signal, () => resolve(false)),
+        onAbort(signal, () => resolve()),
       )
       this.#check = () => {
-        if (this.#topics.has(topic) || this.#topics.has(ANY_TOPIC)) resolve(true)
+        if (this.#topics.has(topic) || this.#topics.has(ANY_TOPIC)) resolve()
       }
       this.#check()
     })
     for (const cleanup of cleanups) cleanup()
     this.#check = undefined
     this.#topics.clear()
-    return isNotified
   }
 }
