@@ -55,7 +55,7 @@ test('a requested compaction frees the log, and reports the sizes', async () => 
     assert.deepEqual([state, bytesBefore > 1.5 * MiB, bytes < MiB / 4], ['finished', true, true])
     assert.ok(fileBytes(cluster) < MiB / 4)
 
-    const error = errorValue('INVALID_ARGUMENT', 'request kind 40 requires a newer release; upgrade this store')
+    const error = errorValue('INVALID_ARGUMENT', 'unknown kind', { reason: 'upgrade-required' })
     cluster.store('s1').submit = (call) => call.respond({ kind: 'error', error })
     await assert.rejects(compact(true), { code: 'NOT_READY', reason: 'upgrade-required' })
   })

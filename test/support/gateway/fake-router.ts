@@ -290,7 +290,7 @@ export class FakeRouter implements RouterWithFeatures {
     })
   }
 
-  /** Behaves like a cluster whose leaders run an older release. */
+  /** Behaves like a cluster whose leaders lack the operation. */
   async coordinate(): Promise<object> {
     throw new FlotillaError({
       code: 'NOT_READY',
