@@ -1,11 +1,14 @@
-/** Clients of 0.7.0 and current clients share counters, locks, semaphores and queues. */
+/** Clients of 0.7.0 and current clients share counters, locks, semaphores and queues, on either's stores. */
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
-import { clientScopeOf } from '../../src/client/index.ts'
-import { connect } from '../../src/index.ts'
+import { fetchWire } from '../../src/client/http/transport/index.ts'
+import { clientScopeOf, openHttpClient } from '../../src/client/index.ts'
+import { connect, type openStore, type startStore as startMember } from '../../src/index.ts'
 import * as current from '../../src/recipes/index.ts'
+import { freePort } from '../../tools/dev/cluster/ports.ts'
 import { startStore } from '../support/cluster/running-store.ts'
 import { EarlierBuild, RELEASES, reasonToSkip } from '../support/earlier-build.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 const ROUNDS = 10
 const POLICY = { maxAttempts: 1 }
@@ -28,7 +31,7 @@ async function exchangeStoredJobs(one: current.Queue, other: current.Queue): Pro
   }
 }
 
-describe('clients of 0.7.0', { skip: reasonToSkip(RELEASES['0.7.0']) }, () => {
+describe('release 0.7.0', { skip: reasonToSkip(RELEASES['0.7.0']) }, () => {
   let build: EarlierBuild
   let earlier: typeof current
   let connectEarlier: typeof connect
@@ -41,7 +44,7 @@ describe('clients of 0.7.0', { skip: reasonToSkip(RELEASES['0.7.0']) }, () => {
   after(() => build.remove())
 
   for (const hasFallenBack of [false, true])
-    test(`share each primitive with current ones, ${hasFallenBack ? 'by their own protocol' : 'through the leader'}`, async (t) => {
+    test(`its clients share each primitive with current ones, ${hasFallenBack ? 'by their own protocol' : 'through the leader'}`, async (t) => {
       const { base } = await startStore(t)
       await using oldDb = await connectEarlier(base)
       // This is the state of a client that has met a pending format.
@@ -93,7 +96,7 @@ describe('clients of 0.7.0', { skip: reasonToSkip(RELEASES['0.7.0']) }, () => {
       await exchangeStoredJobs(new earlier.Queue(oldDb, 'stored', POLICY), new current.Queue(newDb, 'stored', POLICY))
     })
 
-  test('drain a queue whose name is too long, or its keys can be moved to a shorter one', async (t) => {
+  test('its client drains a queue whose name is too long, or the keys can be moved to a shorter one', async (t) => {
     const { base } = await startStore(t)
     await using oldDb = await connectEarlier(base)
     await using db = await connect(base)
@@ -107,5 +110,35 @@ describe('clients of 0.7.0', { skip: reasonToSkip(RELEASES['0.7.0']) }, () => {
     for await (const { key, value, expiresIn } of from.scan()) if (expiresIn === undefined) await to.put(key, value)
     const short = new current.Queue(db, 'short').json()
     for (const value of [2, 3]) assert.equal((await short.take({ ttl: 60, wait: 30_000 }))?.value, value)
+  })
+
+  test('its leader serves current clients while the cluster adopts its formats', async (t) => {
+    const old = await build.import<{ openStore: typeof openStore; startStore: typeof startMember }>('src/index.js')
+    const dir = temporaryDirectory(t)
+    // Such a directory starts at the first format.
+    await (await old.openStore(dir)).close()
+    const broker = `nats://127.0.0.1:${await freePort()}`
+    await using member = await old.startStore({
+      cluster: { join: true },
+      store: { id: 's1', dir },
+      transport: { servers: [broker], embedded: true },
+      gateway: { listen: `127.0.0.1:${await freePort()}` },
+      logger: { log() {} },
+    })
+    await using db = await connect(broker)
+    const queue = new current.Queue(db, 'jobs')
+    const [lock, sum, { id }] = await Promise.all([
+      db.lock('lock', { ttl: 60, wait: 0 }),
+      new current.Counter(db, 'n').add(),
+      queue.push('a', { idempotencyKey: 'a' }),
+    ])
+    assert.deepEqual([lock.isHeld, sum, (await queue.take({ ttl: 60 }))?.id], [true, 1, id])
+
+    // Its gateway accepts both forms in which a client names its release.
+    for (const isBrowser of [false, true]) {
+      await using http = openHttpClient([`http://${member.address}`], {}, { ...fetchWire(), isBrowser })
+      await using snapshot = await http.snapshot()
+      assert.deepEqual(await http.get('n'), await snapshot.get('n'))
+    }
   })
 })
