@@ -5,7 +5,7 @@
  */
 import type { StoreId } from '../../shard-map/index.ts'
 import { contentHash, fnv1a, LIMITS, utf8Encode } from '../base/index.ts'
-import { isQuery, withoutUpgradeReason } from '../protocol/coordination/index.ts'
+import { isQuery } from '../protocol/coordination/index.ts'
 import {
   ANY_STORE,
   type CommandOutcome,
@@ -112,11 +112,8 @@ export class Execution {
       retry: this.#retry,
       unserved: { kind: 'execute', outcome: { kind: 'no-machine' } },
     }
-    try {
-      return (await route(context, target, until(context, this.#options, this.#deadlineMs))).reply.outcome
-    } catch (error) {
-      throw error instanceof FlotillaError && isOperationName(machine) ? withoutUpgradeReason(error) : error
-    }
+    const { reply } = await route(context, target, until(context, this.#options, this.#deadlineMs))
+    return reply.outcome
   }
 
   #notFound(): ErrorValue {

@@ -5,6 +5,7 @@ import { type Client, FlotillaError } from '../../src/index.ts'
 import { Counter } from '../../src/recipes/index.ts'
 import { text } from '../support/bytes.ts'
 import { testBothClients, times } from '../support/cluster/both-clients.ts'
+import { TestCluster } from '../support/cluster/test-cluster.ts'
 
 const OUT_OF_RANGE = { code: 'PRECONDITION_FAILED', reason: 'out-of-range', outcome: 'none' }
 

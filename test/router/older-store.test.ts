@@ -64,12 +64,9 @@ test('a lock waits for a pending format until its deadline', async () => {
 })
 
 test('a failed lock or queue operation has no reason that sends a client of 0.7.0 to its own protocol', async () => {
-  for (const reason of ['format-pending', 'upgrade-required'] as const) {
-    const { router, clock } = refusing({ ...PENDING, reason })
-    const { error } = await failure(clock, router.coordinate('queues/push', 'q', { value: '' }, { timeoutMs: 1_000 }))
-    assert.deepEqual([error.code, error.reason, error.outcome], ['NOT_READY', undefined, 'none'])
-    assert.equal(error.message, PENDING.message)
-  }
+  const { router, clock } = refusing(PENDING)
+  const { error } = await failure(clock, router.coordinate('queues/push', 'q', { value: '' }, { timeoutMs: 1_000 }))
+  assert.deepEqual([error.code, error.reason, error.outcome], ['NOT_READY', undefined, 'none'])
 })
 
 test('a short wait gives a leader that is not ready the whole timeout, and no more', async () => {

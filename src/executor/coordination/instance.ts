@@ -1,7 +1,7 @@
 /** The commands and waiters of one lock or queue. It runs one round at a time, and handles the rounds that fail. */
 import type { Key } from '../../../shard-map/index.ts'
 import { exponentialBackoffMs, Reservation } from '../../base/index.ts'
-import { abandonOf, type Operation, withoutUpgradeReason } from '../../protocol/coordination/index.ts'
+import { abandonOf, type Operation } from '../../protocol/coordination/index.ts'
 import type { ErrorValue, ExecuteRequest, FlotillaError, Outcome } from '../../protocol/index.ts'
 import type { Router, Watch } from '../../router/index.ts'
 import { Command } from '../command.ts'
@@ -203,7 +203,7 @@ export class Instance {
       this.#conflicts = 0
       this.#diskFull = undefined
     } catch (error) {
-      this.#handle(withoutUpgradeReason(asFlotillaError(error)), round, queued)
+      this.#handle(asFlotillaError(error), round, queued)
     }
     evaluation.end?.(revisions !== undefined)
     pool.close(memory)

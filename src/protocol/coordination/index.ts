@@ -13,7 +13,6 @@ export {
   routingKeyOf,
   TAKE_JOBS_MAX,
   type WaitingName,
-  withoutUpgradeReason,
 } from './operations.ts'
 export {
   backoffMs,

@@ -2,7 +2,6 @@
  * The arguments and results of lock and queue operations. An operation's name is also the path of its route, and the
  * machine name in its `execute` request. Durations are in milliseconds, except `ttl`.
  */
-import { FlotillaError, needsUpgrade } from '../error-api/index.ts'
 
 /** The largest `limit` of a take. */
 export const TAKE_JOBS_MAX = 100
@@ -113,13 +112,4 @@ export function abandonOf(name: WaitingName): 'locks/abandon' | 'queues/abandon'
 /** The key whose leader runs the operation: that of the lock, or the queue's counter, `QueueLayout.last`. */
 export function routingKeyOf(name: OperationName, target: string): string {
   return name.startsWith('locks/') ? target : `${target}/last`
-}
-
-/**
- * The failure of an operation must not have the reason `upgrade-required` or `format-pending`. Either makes a client of
- * 0.7.0 write the keys of the lock or queue itself, which is safe but bypasses the order of the waiters.
- */
-export function withoutUpgradeReason(error: FlotillaError): FlotillaError {
-  const { reason, ...fields } = error
-  return needsUpgrade(reason) ? new FlotillaError({ ...fields, message: error.message }) : error
 }

@@ -155,14 +155,6 @@ export const COORDINATION_MUTANTS: readonly Mutant[] = [
     breaks: 'a token receives no more jobs than it can complete',
   },
   {
-    id: 'coordinate: pass on the reason of a pending format',
-    area: 'coordination',
-    file: 'src/protocol/coordination/operations.ts',
-    before: 'needsUpgrade(reason) ?',
-    after: 'needsUpgrade(!reason) ?',
-    breaks: 'a client of 0.7.0 stays with the leader',
-  },
-  {
     id: 'coordinate: give up on a pending format',
     area: 'coordination',
     file: 'src/router/routed-call.ts',

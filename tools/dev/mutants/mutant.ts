@@ -283,6 +283,8 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/recipes/queue/json-queue.test.ts',
     'test/recipes/queue/restore.test.ts',
     'test/recipes/queue/worker.test.ts',
+    'test/router/older-store.test.ts',
+    'test/router/increment.test.ts',
   ],
   collections: [
     'test/recipes/collection/writes.test.ts',
