@@ -1,7 +1,7 @@
 /** A repository with the backups of several clusters. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { readManifest } from '../../../tools/backup/manifest.ts'
+import { readManifest, writeManifest } from '../../../tools/backup/manifest.ts'
 import { FolderStorage } from '../../../tools/backup/storage/folder-storage.ts'
 import { EXIT } from '../../../tools/cli/index.ts'
 import { startFlotilla } from '../../support/cli/databases.ts'
@@ -25,7 +25,7 @@ async function setUp(
   const env = { ...variables, XDG_STATE_HOME: temporaryDirectory(t) }
   const on = (cluster: string, command: string, flags: readonly string[] = [], options: RunOptions = {}) => {
     const [name, ids = ''] = cluster.split(':')
-    identity = { name: name || undefined, incarnations: ids.split(',') }
+    identity = { name, incarnations: ids.split(',') }
     return run(['-e', proxy.url, command, location, ...flags], { env, ...options })
   }
   /** Stops a continuous or scheduled backup after its first result. */
@@ -115,7 +115,8 @@ test('a repository of several clusters', async (t) => {
   await t.test('does not choose by name beside a cluster whose name is unknown', async (t) => {
     const { backup, chosen } = await setUp(t, store, temporaryDirectory(t))
     await backup('prod:a', 'named')
-    await backup(':b', 'unnamed')
+    const unnamed = new FolderStorage((await backup('other:b', 'unnamed')).backup)
+    await writeManifest(unnamed, { ...(await readManifest(unnamed)), clusterName: undefined })
     assert.equal(await chosen('prod:n'), EXIT.precondition)
   })
 

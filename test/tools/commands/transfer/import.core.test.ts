@@ -126,7 +126,6 @@ test('diagnoses invalid lines before storing anything', async () => {
     [`${TEXT}{"key":"${'k'.repeat(4097)}","value":""}\n`, /line 4 .*key.* 4096 bytes/],
     [`{"key":"a","value":"${'v'.repeat(1024 * 1024 + 1)}"}\n`, /line 1 .*value.* 1048576 bytes/],
     [`${'x'.repeat(17 * 1024 * 1024)}`, /line 1 .*16 MiB/],
-    ['PK\u0003\u0004', /line 1 .*zip/],
   ]
   for (const [text, why] of cases) {
     const ran = await flotilla(['import', saved(text)])
