@@ -8,8 +8,8 @@
  * Life cycle:
  * 1. The build compiles `BUILD_ID` into the code, and also records it in `dist/build-info.json`.
  * 2. Before a process loads more files, `requireOwnFiles` compares the two.
- * 3. The files can still change after that check, and earlier releases do not make it. Each task therefore carries its
- *    sender's id, and each entry file calls `refuseOtherBuild`. The bundles' other files are named by their content.
+ * 3. The files can still change after that check. Each task therefore carries its sender's id, and each entry file
+ *    calls `refuseOtherBuild`. The bundles' other files are named by their content.
  * 4. A store whose workers cannot start runs their tasks on its main thread. It reports `restart-required`.
  *
  * Invariant: a task runs only in the build that created it.
@@ -62,8 +62,8 @@ export function requireOwnFiles(): void {
     throw new Error("flotilla's files have been replaced or removed since this process started; restart the process")
 }
 
-/** Throws unless the sender of a task runs this build. Releases up to 0.6.0 send no id. */
-export function refuseOtherBuild(sender: string | undefined): void {
+/** Throws unless the sender of a task runs this build. */
+export function refuseOtherBuild(sender: string): void {
   if (sender !== BUILD_ID)
     throw new Error('another build of flotilla has been installed since this store started; restart the store')
 }

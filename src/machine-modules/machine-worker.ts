@@ -73,7 +73,7 @@ async function serve({ paths, activity }: ThreadData): Promise<void> {
   send({ kind: 'ready', names: host.names })
 }
 
-// Release 0.4.0 starts this file as a thread of the store, which has no pipe for reports.
+// The files can be replaced between the start of the process and that of this thread.
 refuseOtherBuild(workerData.build)
 await serve(workerData).catch((error: unknown) =>
   sendReport({ kind: 'failed', owner: undefined, message: isError(error) ? error.message : stackOf(error) }),

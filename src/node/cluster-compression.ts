@@ -1,6 +1,6 @@
 /**
- * The default of `storage.compression`, which a cluster records when it is bootstrapped. An upgraded cluster has no such
- * record, so its stores can still be downgraded. An empty store learns the record only after it has joined.
+ * The default of `storage.compression`, which a cluster records when it is bootstrapped. A cluster without the record
+ * does not compress. An empty store learns the record only after it has joined.
  */
 import { COMPRESSION_SETTING } from '../base/index.ts'
 import type { Compression } from '../storage/index.ts'

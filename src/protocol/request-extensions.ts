@@ -1,5 +1,5 @@
 /**
- * Optional tag-length-value fields, which extend binary requests compatibly with older releases. The layout is 2 bytes
+ * Optional tag-length-value fields, which extend binary requests without a new format. The layout is 2 bytes
  * of total length, then for each extension 1 tag, 1 length and the value.
  *
  * A decoder skips a tag below 128 if the tag or its length is unknown. Tags from 128 change the meaning of the request,

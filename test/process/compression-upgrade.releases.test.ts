@@ -1,17 +1,13 @@
-/** An upgraded cluster stays uncompressed, and earlier releases leave a compressed directory untouched. */
+/** An upgraded directory stays uncompressed, and earlier releases leave a compressed directory untouched. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import fs from 'node:fs'
 import path from 'node:path'
 import { after, test } from 'node:test'
 import { openStore } from '../../src/index.ts'
-import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
-import { poll } from '../../tools/dev/cluster/poll.ts'
-import { freePort } from '../../tools/dev/cluster/ports.ts'
 import { EarlierBuild, RELEASES, reasonToSkip } from '../support/earlier-build.ts'
-import { withCluster } from '../support/process-cluster.ts'
 import { countBlocks } from '../support/storage/compression.ts'
-import { isMarkedCompressed, newDirectory } from '../support/storage/directories.ts'
+import { newDirectory } from '../support/storage/directories.ts'
 
 const VALUE = 'compressible '.repeat(100)
 
@@ -55,47 +51,14 @@ for (const release of ['0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0'] as const) {
 
 const skip = reasonToSkip(RELEASES['0.5.0'])
 
-test('a directory of openStore from 0.5.0 stays uncompressed, and that release opens it again', { skip }, async () => {
+test('a directory of openStore from 0.5.0 stays uncompressed', { skip }, async () => {
   const build = buildOf(RELEASES['0.5.0'])
   const earlier = await build.import<{ openStore: typeof openStore }>('src/index.js')
   const dir = newDirectory()
-  for (const [i, open] of [earlier.openStore, openStore, openStore, earlier.openStore].entries()) {
+  for (const [i, open] of [earlier.openStore, openStore, openStore].entries()) {
     await using db = await open(dir)
     await db.put(`key/${i}`, VALUE)
     assert.equal(await db.count({ prefix: 'key/' }), i + 1)
   }
   assert.equal(countBlocks(dir).snappy, 0)
-})
-
-test('every store of a cluster from 0.5.0 can be downgraded, also one that was added later', { skip }, async () => {
-  const build = buildOf(RELEASES['0.5.0'])
-  let isUpgraded = false
-  const commandOf = (_: string, file: string) => (isUpgraded ? undefined : build.command(file))
-  const expectedErrors = [/so it joins an existing cluster/]
-  await withCluster({ broker: ANY_BROKER, shards: 1, commandOf, expectedErrors }, async (cluster) => {
-    const initial = ['s1', 's2', 's3']
-    const restart = async (ids: readonly string[]): Promise<void> => {
-      for (const id of ids) {
-        await cluster.stop(id)
-        await cluster.restart(id)
-      }
-    }
-    assert.equal((await cluster.http('s1', { method: 'PUT', path: '/kv/key', body: VALUE })).status, 204)
-    isUpgraded = true
-    await restart(initial)
-    const [added, address] = [`${cluster.directory('s1')}-added`, `127.0.0.1:${await freePort()}`]
-    const runAddedStore = async (): Promise<void> => {
-      const settings = { FLOTILLA_STORE__ID: 's4', FLOTILLA_STORE__DIR: added, FLOTILLA_GATEWAY__LISTEN: address }
-      const store = cluster.startTwin('s1', settings)
-      await poll('the added store is ready', 60_000, async () => (await fetch(`http://${address}/readyz`)).ok)
-      assert.equal(await (await fetch(`http://${address}/kv/key`)).text(), VALUE)
-      store.signal('SIGTERM')
-      assert.equal((await store.ended(30_000)).code, 0)
-    }
-    await runAddedStore()
-    assert.deepEqual([...initial.map((id) => cluster.directory(id)), added].filter(isMarkedCompressed), [])
-    isUpgraded = false
-    await restart(initial)
-    await runAddedStore()
-  })
 })

@@ -100,32 +100,9 @@ function count(cluster: ProcessCluster): () => Promise<void> {
   }
 }
 
-for (const release of ['0.5.0', '0.6.0'] as const)
-  test(`the workers refuse the tasks of ${release}`, { skip: reasonToSkip(RELEASES[release]) }, async (t) => {
-    const directory = installed(t, earlier(t, release))
-    await withStoresIn(directory, async (cluster) => {
-      await cluster.put('first', 'v')
-      install(ROOT, directory)
-      await fallBehind(cluster)
-      const verify = count(cluster)
-      cluster.start('s1')
-      await poll('a snapshot has failed', WAIT_MS, async () =>
-        ['s2', 's3'].some((id) => cluster.logged(id, 'another build of flotilla').length > 0),
-      )
-      for (const id of ['s2', 's3']) {
-        await cluster.stop(id)
-        cluster.start(id)
-        await poll(`${id} responds`, WAIT_MS, async () => (await cluster.json(id, '/version')) !== undefined)
-      }
-      for (const id of cluster.ids) await cluster.waitReady(id)
-      await verify()
-      await flotilla(cluster, 's1', 'check', 'consistency')
-    })
-  })
-
 for (const [name, other, skip] of [
   ['another build', next, false],
-  ['release 0.6.0', (t: TestContext) => earlier(t, '0.6.0'), reasonToSkip(RELEASES['0.6.0'])],
+  ['release 0.7.0', (t: TestContext) => earlier(t, '0.7.0'), reasonToSkip(RELEASES['0.7.0'])],
 ] as const)
   test(`stores keep moving replicas after ${name} is installed, and ask for a restart`, { skip }, async (t) => {
     const [directory, replacement] = [installed(t, ROOT), other(t)]
@@ -203,8 +180,7 @@ test('the machine process loads no module for a store of another build', async (
   const directory = installed(t, ROOT)
   const [module, trace] = [path.join(directory, 'machine.mjs'), path.join(directory, 'loaded')]
   writeFileSync(module, `(await import('node:fs')).writeFileSync(${JSON.stringify(trace)}, '')`)
-  // Releases up to 0.6.0 start the first of these.
-  const folders = ['dist/src/server/machine-modules', 'dist/src/machine-modules', 'dist/library/workers']
+  const folders = ['dist/src/machine-modules', 'dist/library/workers']
   for (const entry of folders.map((folder) => `${folder}/machine-main.js`))
     for (const build of [undefined, 'other']) {
       const settings = JSON.stringify({ build, paths: [module], residentMibMax: 512 })

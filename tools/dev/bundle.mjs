@@ -4,7 +4,7 @@
  * A profiled CLI runs the unbundled modules, because profilers ignore source maps. Both bundles start their threads and
  * processes from `dist/library/workers/`. The step also gives all code the id of the build.
  */
-import { appendFileSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { appendFileSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
@@ -26,14 +26,6 @@ const STARTED = {
   [SNAPSHOT_WORKER]: `${WORKERS}/snapshot-worker.js`,
   [MACHINE_MAIN]: `${WORKERS}/machine-main.js`,
   [MACHINE_WORKER]: `${LIBRARY}/machine-worker.js`,
-}
-/**
- * A running store of release 0.6.0 or earlier starts these files, also after this package was installed over its own.
- * They must exist, so that it is told why they refuse its work.
- */
-const FORMER_PATHS = {
-  [SNAPSHOT_WORKER]: 'dist/src/storage/snapshot/worker.js',
-  [MACHINE_MAIN]: 'dist/src/server/machine-modules/machine-main.js',
 }
 const ENTRY_URL =
   /new URL\(\s*import\.meta\.url\.endsWith\('\.ts'\) \? '(\.\/[\w-]+\.ts)' : '[^']+',\s*import\.meta\.url,?\s*\)/
@@ -160,15 +152,6 @@ await import(isProfiled ? './flotilla-modules.js' : './program/flotilla.js')
   writeFileSync(entry, text)
 }
 
-function forwardFormerPaths() {
-  for (const [source, file] of Object.entries(FORMER_PATHS)) {
-    const folder = path.posix.dirname(file)
-    mkdirSync(path.join(ROOT, folder), { recursive: true })
-    writeFileSync(path.join(ROOT, file), `export * from '${relativeUrl(folder, compiledOf(source))}'\n`)
-  }
-}
-
 await Promise.all([bundleLibrary(), bundleProgram()])
-forwardFormerPaths()
 writeFileSync(path.join(ROOT, compiledOf(BUILD_ID)), REPLACED[BUILD_ID])
 writeFileSync(path.join(ROOT, 'dist/build-info.json'), `${JSON.stringify(INFO)}\n`)

@@ -223,7 +223,7 @@ function parseLine(line: string): Event | undefined {
   try {
     const event = JSON.parse(line) as Partial<Event> | null
     if (typeof event?.type !== 'string' || typeof event.ts !== 'string') return undefined
-    // Older releases omitted empty `data`.
+    // A stored event may lack `data`.
     return { ...(event as Event), data: event.data ?? {} }
   } catch {
     // Skip this line and keep the others.

@@ -1,6 +1,5 @@
 /**
- * Ranges whose shard boundaries the merge scheduler keeps for a time. Each is a cluster setting, which every release
- * replicates unchanged, so older replicas of group 1 hold the same state.
+ * Ranges whose shard boundaries the merge scheduler keeps for a time. Each is a cluster setting.
  *
  *   name   kept.ID
  *   value  [first key, last key, wall-clock end in milliseconds]

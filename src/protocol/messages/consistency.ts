@@ -1,6 +1,6 @@
 /**
  * The messages that compare the replicas of a shard, and those that rebuild a replica from the one that an
- * administrator keeps; see docs/internals/consistency.md. Stores up to 0.5.0 reject both requests.
+ * administrator keeps; see docs/internals/consistency.md.
  */
 import { LIMITS } from '../../base/index.ts'
 import { encodeKvCommand } from '../../machine/index.ts'

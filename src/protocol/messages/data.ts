@@ -21,7 +21,7 @@ export interface QueueTicket {
   /** Identifies the transaction in the queue. */
   readonly name: number
   readonly revision: number
-  /** The time until the transaction's deadline, which orders the queue. Releases before 0.5.0 omit it. */
+  /** The time until the transaction's deadline, which orders the queue. */
   readonly remainingMs?: number
 }
 
@@ -36,7 +36,7 @@ export interface Voucher {
   readonly unseen?: number
 }
 
-/** Requests remaining TTLs. This is opt-in because older releases cannot decode such replies. */
+/** Requests remaining TTLs. */
 type WithTtls = boolean | undefined
 
 export interface RequestedShard {
@@ -87,7 +87,7 @@ export type DataRequest =
       readonly end: Key | undefined
       readonly reverse: boolean
       readonly keysOnly: boolean
-      /** Allows the reply to omit all items but the last. Older stores ignore it. */
+      /** Allows the reply to omit all items but the last. */
       readonly countOnly?: true | undefined
       readonly itemsMax: number
       readonly bytesMax: number

@@ -83,7 +83,7 @@ export const EXECUTE = request('execute', {
     /** The timeout of the whole call, which may exceed that of this attempt. */
     timeoutMs: measure,
     once: orNull(nested(idempotency)),
-    /** The access token whose share of the store's limits is charged. Stores up to 0.4.0 ignore it. */
+    /** The access token whose share of the store's limits is charged. */
     tokenName: optional(orNull(text)),
   }),
   replies: [reply('execute', { code: 25, fields: record({ outcome }) })],

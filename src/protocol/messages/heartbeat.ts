@@ -14,8 +14,6 @@
  *   response   [resend, map or null, [shard id, leader, ...], config or null, snapshot bytes per second or null,
  *               [format to mark, blocking reason or null, isSupported if set], cluster time or null]
  *   config     [version, [[name, value], ...]]
- *
- * Older stores may send only the first nine fields of a heartbeat, six of a led shard, and three of a response.
  */
 import {
   type Key,
@@ -84,15 +82,13 @@ export interface StoreHeartbeat {
   readonly diskState?: DiskState
   /** True if the disk figures describe a separate disk for the Raft log. */
   readonly isLogDisk?: boolean | undefined
-  /** The size of the replicas on disk. Undefined if it is unknown, and from older releases. */
+  /** The size of the replicas on disk. Undefined if it is unknown. */
   readonly storedBytes?: number | undefined
-  /** The placement settings of the store's configuration. Only in full heartbeats, and omitted by older releases. */
+  /** The placement settings of the store's configuration. Only in full heartbeats. */
   readonly startupSettings?: Policy | undefined
-  /** Omitted by older releases. */
   readonly formats?: StoreFormats | undefined
-  /** Omitted by older releases. */
   readonly time?: StoreTime | undefined
-  /** The mean log write latency since the last heartbeat. Undefined without writes, and from older releases. */
+  /** The mean log write latency since the last heartbeat. Undefined without writes. */
   readonly syncMs?: number | undefined
 }
 
@@ -159,11 +155,10 @@ export interface StoreHeartbeatResponse {
   readonly config: ClusterConfig | undefined
   /** The Raft snapshot rate limit per direction. Undefined leaves it unchanged. */
   readonly snapshotBytesPerSecond: number | undefined
-  /** Omitted by older releases. */
   readonly formats?: FormatsResponse | undefined
-  /** Cluster time. Undefined if the driver cannot vouch for it, and from older releases. */
+  /** Cluster time. Undefined if the driver cannot vouch for it. */
   readonly timeMs?: number | undefined
-  /** The floor of the Raft snapshot rate. Undefined unless a scheduler is copying a replica, and from older releases. */
+  /** The floor of the Raft snapshot rate. Undefined unless a scheduler is copying a replica. */
   readonly repairBytesPerSecond?: number | undefined
 }
 
@@ -271,27 +266,27 @@ function readHeartbeat(fields: FieldReader): StoreHeartbeat {
       bytes: led.measure(),
       keys: led.measure(),
       load: { readsPerSecond: led.measure(), writesPerSecond: led.measure() },
-      samples: optionalList(led, 2, (sample) => ({ key: sample.key(), hits: sample.count() })),
-      hotKeys: optionalList(led, 3, (hot) => ({
+      samples: led.flat(2, (sample) => ({ key: sample.key(), hits: sample.count() })),
+      hotKeys: led.flat(3, (hot) => ({
         key: hot.key(),
         readsPerSecond: hot.measure(),
         writesPerSecond: hot.measure(),
       })),
-      silent: optionalList(led, 2, (silent) => ({ store: silent.text(), silentMs: silent.measure() })),
-      behind: optionalList(led, 1, (behind) => behind.text()),
+      silent: led.flat(2, (silent) => ({ store: silent.text(), silentMs: silent.measure() })),
+      behind: led.flat(1, (behind) => behind.text()),
       mergingInto: led.optional(() => led.count()),
       isTentative: led.optional(() => led.flag()),
       isSequential: led.optional(() => led.flag()),
       ...led.optional(() => ({ comparedMs: led.count() })),
     })),
     noLongerLed: fields.flat(1, (ids) => ids.count()),
-    snapshots: fields.optional(() => fields.count()) ?? 0,
-    capacityBytes: fields.optional(() => fields.measure()) ?? 0,
-    availableBytes: fields.optional(() => fields.measure()) ?? 0,
-    damaged: optionalList(fields, 1, (ids) => ids.count()),
-    configVersion: fields.optional(() => fields.count()) ?? 0,
-    reserveBytes: fields.optional(() => fields.measure()) ?? 0,
-    diskState: fields.optional(() => fields.choice(DISK_STATES)) ?? 'ample',
+    snapshots: fields.count(),
+    capacityBytes: fields.measure(),
+    availableBytes: fields.measure(),
+    damaged: fields.flat(1, (ids) => ids.count()),
+    configVersion: fields.count(),
+    reserveBytes: fields.measure(),
+    diskState: fields.choice(DISK_STATES),
     formats: fields.optional(() => fields.nested(readFormats)),
     time: fields.optional(() => fields.nested(readTime)),
     syncMs: fields.optional(() => fields.measure()),
@@ -299,11 +294,6 @@ function readHeartbeat(fields: FieldReader): StoreHeartbeat {
     startupSettings: fields.optional(() => toPolicy(readSettingList(fields))),
     storedBytes: fields.optional(() => fields.measure()),
   }
-}
-
-/** Reads a flat array that older releases omit. */
-function optionalList<T>(fields: FieldReader, width: number, read: (fields: FieldReader) => T): T[] {
-  return fields.optional(() => fields.flat(width, read)) ?? []
 }
 
 function heartbeatResponseToPlain(response: StoreHeartbeatResponse): readonly unknown[] {

@@ -81,7 +81,7 @@ const operateRequest = variants('what', {
   compact: { shard: count, dryRun: flag },
   /** Used by followers of group 1 to copy the heat map steps after `after`. */
   'heat-steps': { after: count },
-  /** Returns the confirmed differences between replicas. Drivers up to 0.5.0 reject this and the next three. */
+  /** Returns the confirmed differences between replicas. */
   'show-consistency': {},
   /** With `hold`, the stores keep their views if the replicas differ. */
   'start-comparison': { shard: count, hold: flag },

@@ -32,9 +32,9 @@ const instance = nested(handWritten<StoreInstance>(instanceToPlain, readInstance
 
 export const PEER_REQUESTS = [
   /**
-   * Returns the shard map if it is newer than `since`. Any store responds from its cache. With `isConfirmed`, which
-   * older stores ignore, the placement driver responds linearizably, with any map that differs from `since` or from the
-   * tag `cachedMap`. The leaders in the reply are hints.
+   * Returns the shard map if it is newer than `since`. Any store responds from its cache. With `isConfirmed`, the
+   * placement driver responds linearizably, with any map that differs from `since` or from the tag `cachedMap`. The
+   * leaders in the reply are hints.
    */
   request('map', {
     code: 3,
@@ -60,10 +60,7 @@ export const PEER_REQUESTS = [
   }),
   /** Flushes applied writes, then compacts the log of the group `compact`, if given. */
   request('upkeep', { code: 20, target: 'store', fields: record({ compact: orNull(count) }), replies: [DONE] }),
-  /**
-   * Announces the sender's graceful shutdown or return. The reply is DRAINING if the recipient is stopping too. Older
-   * stores reject it.
-   */
+  /** Announces the sender's graceful shutdown or return. The reply is DRAINING if the recipient is stopping too. */
   request('store-leaves', {
     code: 21,
     target: 'store',
@@ -72,7 +69,7 @@ export const PEER_REQUESTS = [
   }),
   /**
    * Reports the sender's disk state and, by shard id, its sizes of the shards that the recipient leads. Sent repeatedly
-   * while the disk is in its reserve, and once on recovery. Older stores reject it.
+   * while the disk is in its reserve, and once on recovery.
    */
   request('store-room', {
     code: 22,
@@ -82,8 +79,7 @@ export const PEER_REQUESTS = [
   }),
   /**
    * Sent by a starting process, from a temporary address, to find the known instance of `store`. There is none if the
-   * store is unknown, or ran only releases that do not announce their instances. Older stores reject the request, which
-   * also proves that they are alive.
+   * store is unknown.
    */
   request('identify', {
     code: 23,
@@ -91,10 +87,7 @@ export const PEER_REQUESTS = [
     fields: record({ store: text }),
     replies: [reply('identity', { code: 15, fields: record({ instance: orNull(instance) }) })],
   }),
-  /**
-   * A diagnostics query, which lets any gateway show the whole cluster. The store that serves it validates it. Older
-   * stores reject it.
-   */
+  /** A diagnostics query, which lets any gateway show the whole cluster. The store that serves it validates it. */
   request('recall', {
     code: 26,
     target: 'store',

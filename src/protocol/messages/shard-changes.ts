@@ -66,7 +66,7 @@ export const SHARD_CHANGES = [
 ] as const
 export type ShardRequest = MessageOf<(typeof SHARD_CHANGES)[number]>
 
-/** Sent as a flag. Older stores ignore it and split by size. */
+/** Sent as a flag. */
 const splitPolicy: Field<'size' | 'load'> = handWritten(
   (by) => (by === 'size' ? [] : [true]),
   (fields) => (fields.optional(() => fields.flag()) === true ? 'load' : 'size'),

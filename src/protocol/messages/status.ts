@@ -32,7 +32,7 @@ import { leaders } from './heartbeat.ts'
 
 const load = nested(record({ readsPerSecond: measure, writesPerSecond: measure }))
 
-/** Undefined if unknown, and from older stores. */
+/** Undefined if unknown. */
 const disk = omittable(
   orNull(
     nested(
@@ -124,21 +124,21 @@ const storeDescription = record({
   disk,
   /** False shortly after startup, until `bytes` has been estimated. */
   isSized: omittable(orDefault(flag, true)),
-  /** Omitted by older releases. */
   conditions: optional(list(nested(condition))),
-  /** Omitted by older releases, and by a store that serves no HTTP clients. */
+  /** Omitted by a store that serves no HTTP clients. */
   tokenPolicy: optional(tokenPolicy),
   /** The newest format that the store reads, and the cluster's as far as it knows. 0.7.0 omits them. */
   formats: trailing(nested(record({ reads: count, inUse: count }))),
 })
 export type StoreDescription = ValueOf<typeof storeDescription>
 
+/** A store learns a peer's release from this reply, so it must decode that of every release. */
 const DESCRIPTION = reply('describe', {
   code: 6,
   fields: record({
     store: nested(storeDescription),
     shards: list(nested(ledShard)),
-    /** The requested shards that this store follows. Omitted by older releases. */
+    /** The requested shards that this store follows. */
     followed: omittable(orDefault(list(nested(followedShard)), [])),
     /** The requested shards that this store leads, in reply to `leadersOnly`. */
     terms: trailing(nestedList({ shard: count, term: count })),
@@ -166,9 +166,8 @@ const placementStatus = record({
     /** From the store's last heartbeat. */
     disk,
   }),
-  /** The configured replication factor. Omitted by older releases. */
+  /** The configured replication factor. */
   replicas: optional(count),
-  /** Omitted by older releases. */
   differingSettings: optional(list(nested(settingDifference))),
 })
 
@@ -179,7 +178,7 @@ export interface PlacementStatus extends ValueOf<typeof placementStatus> {
 export const STATUS_REQUESTS = [
   /**
    * Describes the store and the given shards that it leads, or all of them if `shards` is empty. With `leadersOnly`,
-   * the reply has `terms` instead of `shards`. Older stores ignore that flag.
+   * the reply has `terms` instead of `shards`.
    */
   request('describe', {
     code: 4,
@@ -194,7 +193,7 @@ export const STATUS_REQUESTS = [
     fields: record({ shard: count }),
     replies: [reply('describe-replica', { code: 7, fields: record({ replica: json }) })],
   }),
-  /** `cachedMap` is the `mapTagOf` the caller's map. Older stores ignore it. */
+  /** `cachedMap` is the `mapTagOf` the caller's map. */
   request('placement-status', {
     code: 8,
     target: 'driver',

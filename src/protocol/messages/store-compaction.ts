@@ -1,4 +1,4 @@
-/** The messages of `flotilla store compact`. Stores up to 0.4.0 reject the request. */
+/** The messages of `flotilla store compact`. */
 import { choice, count, flag, orNull, record, text } from '../encoding/fields.ts'
 import { type MessageOf, reply, request } from './declare.ts'
 

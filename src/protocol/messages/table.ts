@@ -4,11 +4,11 @@
  * (`data.ts`) have codecs of their own.
  *
  * To add a request, declare it with an unused code in the file of its subject, and give its target a handler. A new
- * file also needs a line in `REQUESTS`. Stores of different releases work together, so a release may only:
+ * file also needs a line in `REQUESTS`. A store works with those of the previous release, so a release may only:
  *
- * - add a kind or a variant, which older stores reject; send it only if all support it or a rejection is harmless;
- * - append fields to an array, which older stores ignore;
- * - add an extension, whose tag says whether older stores may ignore it.
+ * - add a kind or a variant, which that release rejects; send it only if all support it or a rejection is harmless;
+ * - append fields to an array, which it skips;
+ * - add an extension, whose tag says whether it may be skipped.
  *
  * The messages of features are declared here too, and not beside their handlers. A decoder needs the whole table, which
  * would otherwise depend on the features or be filled in at run time.

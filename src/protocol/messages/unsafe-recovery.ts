@@ -67,7 +67,7 @@ const entry = record({
   merging: orNull(shard),
   /** True if the replica is uninitialised or is installing a snapshot. */
   lacksState: flag,
-  /** The time since the replica last had every committed entry, if known. Releases before 0.6.0 omit it. */
+  /** The time since the replica last had every committed entry, if known. */
   dataAgeMs: omittable(orNull(measure)),
 })
 export type InventoryEntry = ValueOf<typeof entry>
@@ -95,7 +95,6 @@ const inventory = record({
 })
 export type StoreInventory = ValueOf<typeof inventory>
 
-/** Older stores reject it. */
 export const RECOVER = request('recover', {
   code: 27,
   target: 'service',

@@ -202,7 +202,7 @@ const ADMIT_INGEST = request('admit-ingest', {
   target: 'store',
   fields: record({
     bytes: element((fields) => Math.min(fields.count(), LIMITS.batchBytesMax)),
-    /** The shard that will receive them. Releases up to 0.4.0 neither send nor read it. */
+    /** The shard that will receive them. */
     shard: optional(count),
   }),
   replies: [DONE],

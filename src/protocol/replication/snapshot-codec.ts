@@ -58,9 +58,6 @@ export function encodeSnapshotItem(item: SnapshotItem): Uint8Array {
   }
 }
 
-/** Older releases send no flag. */
-const OLDER_BUSY_REASONS = ['this store is already receiving 2 snapshots', '2 snapshots are arriving here already']
-
 /** Returns undefined for invalid input. */
 export function decodeSnapshotItem(bytes: Uint8Array): SnapshotItem | undefined {
   const fields = FieldReader.unpack(bytes)
@@ -93,7 +90,7 @@ function readItem(fields: FieldReader): SnapshotItem | undefined {
       return { kind: 'acknowledged', transfer, sequence: fields.count() }
     case 5: {
       const reason = fields.text()
-      const isBusy = fields.any() === true || OLDER_BUSY_REASONS.includes(reason)
+      const isBusy = fields.any() === true
       return isBusy ? { kind: 'aborted', transfer, reason, isBusy } : { kind: 'aborted', transfer, reason }
     }
     default:

@@ -1,6 +1,6 @@
 /**
- * Encodes store-liveness and fortification messages on the control lane. Older stores drop them, and their groups keep
- * using Raft heartbeats. Each item starts with the format byte 1 and a kind byte.
+ * Encodes store-liveness and fortification messages on the control lane. Each item starts with the format byte 1 and
+ * a kind byte.
  *
  *   1  exchange   support request, support grant, de-fortification notices
  *   2  fortify    groups to fortify

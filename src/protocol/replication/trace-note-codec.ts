@@ -1,6 +1,6 @@
 /**
  * Propagates a trace context to followers. The note precedes the traced entry on the Raft lane and names the parent
- * span. Older stores see a Raft message of an unknown format and drop it.
+ * span.
  *
  *   0   1  2, where a Raft message has its format    20  16  trace id
  *   1   1  format: 1                                 36   8  span id

@@ -205,7 +205,7 @@ async function writeFormat(raw: KvStore, firstVersion: number, groups: ReadonlyM
   const batch = new ChecksummedBatch(plain, Buffer.alloc(0))
   for (const [group, incomplete] of groups) new BatchSequence(group, []).add(batch, incomplete)
   batch.put(ENGINE_KEY, encodeEngineRecord({ version: FORMAT_VERSION, firstVersion }))
-  // Older releases read this key and reject the unknown version.
+  // A release that knows only format 1 reads this key, and refuses the data.
   plain.put(FORMAT_KEY, encodeFormatVersion(FORMAT_VERSION))
   await plain.write()
 }

@@ -7,7 +7,7 @@ import { LogStoreError } from '../log-store.ts'
 
 type DiskEngine = keyof typeof ENGINE_DIRECTORIES
 
-/** Earlier releases could create both engines in one directory. The first is then the default. */
+/** An existing directory may hold both engines. The first is then the default. */
 const ENGINES: readonly DiskEngine[] = ['classic-level', 'rocksdb']
 /** A LevelDB database of this size holds little more than its format version. */
 const UNUSED_BYTES_MAX = 256

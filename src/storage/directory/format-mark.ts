@@ -1,5 +1,5 @@
 /**
- * The port for the newest format that a store's log and data may contain. Older releases check it and reject the
+ * The port for the newest format that a store's log and data may contain. A release that lacks it rejects the
  * directory before modifying it. It only increases, and must be raised before anything in a newer format is stored.
  */
 import { FORMAT_FIRST } from '../../base/index.ts'

@@ -15,11 +15,11 @@ export interface LockHolder extends ProcessIdentity {
   /** When the program started, in ISO 8601. Unlike `startTicks`, it changes with `execve`. */
   readonly started: string | undefined
   /**
-   * Set by earlier releases that take the kernel lock. They ignore the pid of a holder with this flag, even if it has
-   * dropped that lock, so the flag is no longer written.
+   * Found in existing lock files whose holder took the kernel lock. It is not written, because a reader of such files
+   * ignores the pid of a holder with this flag, even if it has dropped that lock.
    */
   readonly kernelLock?: boolean
-  /** The properties of the holder's `KernelLock`. Absent before 0.6.0. */
+  /** The properties of the holder's `KernelLock`. An existing lock file may lack them. */
   readonly fileId: string | undefined
   readonly session: string | undefined
 }

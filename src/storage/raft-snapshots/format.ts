@@ -22,8 +22,7 @@
  * - State, concatenated: the state record.
  * - Records, concatenated: key length (4), value length (4), key, value, repeated. A record may span chunks.
  * - Side: metadata rows, encoded like records but without the key's first character (see `data-keys.ts`). These chunks
- *   are omitted if there are no such rows, so older releases can read the snapshot. The expiry index is not sent; the
- *   installation rebuilds it.
+ *   are omitted if there are no such rows. The expiry index is not sent; the installation rebuilds it.
  * - Trailer: CRC-32 of the checksums of all earlier chunks (4), zero (4), number of records and metadata rows (8),
  *   their uncompressed size (8).
  *

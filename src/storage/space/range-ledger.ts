@@ -15,7 +15,7 @@
  * | 25     | rest | the end of the range, then the sampled keys              |
  *
  * The range's start is in the record's key. The keys are in UTF-8, separated by U+0100, which no stored key contains.
- * Earlier releases ignore these records and do not update them. Every range therefore starts as uncounted.
+ * The records of an existing directory may be missing or stale, so every range starts as uncounted.
  */
 import { lastStartingBy, present, rangeContains } from '../../base/index.ts'
 import { DataStoreError } from '../data-store.ts'

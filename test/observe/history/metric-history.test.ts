@@ -140,7 +140,7 @@ for (const { what, times, since } of CLOCKS) {
   })
 }
 
-test('supplies empty data for events written by older releases', async (t) => {
+test('supplies empty data for stored events that lack it', async (t) => {
   const directory = folder(t)
   const { data: _data, ...older } = event(1)
   writeFileSync(path.join(directory, '000000000001.jsonl'), `${JSON.stringify(older)}\n`)

@@ -11,14 +11,7 @@ import { LevelKvStore } from '../../../src/storage/engines/level/index.ts'
 import { LinkServer } from '../../../src/storage/engines/level/worker-link.ts'
 import { type DataStore, openDataStore } from '../../../src/storage/index.ts'
 import { runTask } from '../../../src/storage/raft-snapshots/tasks.ts'
-import {
-  destroyGroup,
-  encodeChunk,
-  exportRange,
-  installSnapshot,
-  ping,
-  run,
-} from '../../../src/storage/raft-snapshots/worker.ts'
+import { run } from '../../../src/storage/raft-snapshots/worker.ts'
 import { WorkerPool } from '../../../src/storage/raft-snapshots/worker-pool.ts'
 import type { Attempt } from '../../../src/storage/raft-snapshots/worker-protocol.ts'
 import { poll } from '../../../tools/dev/cluster/poll.ts'
@@ -60,8 +53,6 @@ test('the entry file runs only the tasks of its own build', async () => {
   const task = { kind: 'ping' } as const
   await run({ build: BUILD_ID, task })
   assert.throws(() => run({ build: 'other', task }), /another build/)
-  for (const earlier of [ping, encodeChunk, exportRange, installSnapshot, destroyGroup])
-    assert.throws(() => earlier({ task }), /another build/)
 })
 
 test('without workers, a store exports, installs and deletes a replica, and warns once', async (t) => {

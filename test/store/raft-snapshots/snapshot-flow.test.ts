@@ -252,7 +252,7 @@ test('at most two transfers run, and the sender backs off after a rejection', as
     [[], [], [false]],
   )
   const begun = wire.sent.flatMap(({ item }) => (item.kind === 'begin' ? [item.transfer] : []))
-  sender.aborted('s2', begun[0] ?? 0, '2 snapshots are arriving here already')
+  sender.aborted('s2', begun[0] ?? 0, 'no slot', true)
   assert.equal(sender.active, 1)
   const [, , third] = replicas
   assert(third !== undefined)
@@ -350,11 +350,9 @@ test('a receiver limits its bandwidth and concurrency, and drops aborted transfe
   receiver.stop()
 })
 
-test('waiting for a slot of the receiver is not a failure, in whichever release the receiver says so', async () => {
+test('waiting for a slot of the receiver is not a failure', async () => {
   const rejections = [
     [{ reason: 'no slot', isBusy: true }, 'snapshot_deferred'],
-    [{ reason: 'this store is already receiving 2 snapshots' }, 'snapshot_deferred'],
-    [{ reason: '2 snapshots are arriving here already' }, 'snapshot_deferred'],
     [{ reason: 'the disk is full' }, 'snapshot_failed'],
   ] as const
   for (const [rejection, type] of rejections) {
