@@ -71,6 +71,9 @@ export const EVENT_CATALOGUE = {
     identity: 'text',
     other: 'text',
   }),
+  store_outdated: row('process', 'error', 'The peer runs a release that is too old, and is ignored.', {
+    release: 'text',
+  }),
   store_failed: row('process', 'error', 'The store had a fatal error and the process is exiting.', { error: 'text' }),
 
   // The Raft core.

@@ -1,7 +1,7 @@
 import { type Client, invalidArgument, RouterClient } from '../client/index.ts'
 import { featureAdmin } from '../features/index.ts'
 import { FollowingRouter } from '../router/index.ts'
-import { newClientWorld, systemClock, systemRandom, uniqueName } from '../system/index.ts'
+import { newClientWorld, systemClock, systemRandom, uniqueName, VERSION } from '../system/index.ts'
 import { discoverCluster, type NatsCredentials, openNatsTransport } from '../transport/index.ts'
 import { publicBrokerError } from './broker-error.ts'
 import type { ConnectOptions } from './connect-options.ts'
@@ -40,6 +40,7 @@ async function openClient(url: string, options: ConnectOptions): Promise<Client>
   })
   let next = 0
   const following = new FollowingRouter({
+    release: VERSION,
     addAdmin: featureAdmin,
     clock: systemClock,
     random: systemRandom,

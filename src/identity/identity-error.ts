@@ -4,13 +4,13 @@ import { IdentityError, type ProcessInfo, type StoreInstance } from '../protocol
 const ONE_ID_EACH =
   'Stop one of them, or use a different store.id. Clusters that share a broker must have different cluster.id values'
 
-/** `other` is undefined if the running instance did not identify itself. The 0.2.0 demo matches "runs already". */
+/** `other` is undefined if the running instance did not identify itself. */
 export function alreadyRunningError(
   self: StoreInstance,
   cluster: string,
   other: StoreInstance | undefined,
 ): IdentityError {
-  const holder = other === undefined ? 'a process of an older release' : describe(other.processInfo)
+  const holder = other === undefined ? 'a process that did not identify itself' : describe(other.processInfo)
   const message = `store ${self.store} of cluster ${cluster} runs already: ${holder}. This instance (${describe(self.processInfo)}) is exiting without joining the cluster. ${ONE_ID_EACH}`
   return new IdentityError('STORE_LOCKED', message)
 }

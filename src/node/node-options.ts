@@ -56,6 +56,8 @@ export interface NodeOptions
   readonly shared?: SharedId
   /** The newest format that the store reads. The simulator sets it to model the next release. */
   readonly formatRead?: number | undefined
+  /** Ends the wait for a broker that precedes opening the data directory. */
+  readonly signal?: AbortSignal | undefined
 }
 
 /** Options for detecting a duplicate store id, caused by misconfiguration or a copied directory. */
@@ -67,6 +69,8 @@ export interface SharedId {
   readonly hostsBroker?: boolean
   /** Opens a transport with a unique temporary address, used to claim the store id. */
   readonly openProbeTransport: () => Promise<Transport>
+  /** Set if `release-check.ts` found no broker. Runs once there is one. */
+  readonly checkReleases?: () => Promise<void>
 }
 
 /** The options that describe a node and its transport, without the services of its process. */

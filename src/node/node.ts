@@ -11,7 +11,8 @@
  *   openStore, createCluster ---------------------------------------> openNode -> composeNode
  *   the simulator, on a simulated disk ---------------------------------------> composeNode
  *
- * `startNode` adds the gateway and diagnostics, and `openNode` locks the data directory.
+ * `startNode` adds the gateway and diagnostics, and `openNode` checks the releases of the running stores
+ * (`release-check.ts`) and locks the data directory.
  *
  * ## Start-up
  *
@@ -61,6 +62,7 @@ import {
   loneFounderConditions,
   neighboursOnDisk,
   PeerGate,
+  PeerReleases,
   RecoveryRecords,
   surveyAtStartup,
   untilConnected,
@@ -87,6 +89,7 @@ import { followClusterCompression, foundingSettings } from './cluster-compressio
 import { createMachine } from './machines.ts'
 import type { NodeOptions, SharedId } from './node-options.ts'
 import { type NodeStorage, openStorage, type StorageOptions, type StorageSizes } from './node-storage.ts'
+import { checkReleases } from './release-check.ts'
 
 /** How long startup waits for the bootstrap decision before continuing without it. */
 const BOOTSTRAP_WAIT_MS = 1_500
@@ -124,15 +127,21 @@ interface Resources {
   readonly fail: (error: Error) => void
 }
 
-/** The gate and the guard exist only on a broker. The guard is created after the store. */
+/** The gate, the releases and the guard exist only on a broker. The guard is created after the store. */
 interface Identity {
   readonly membership: ClusterMembership
   readonly gate: PeerGate | undefined
+  readonly releases: PeerReleases | undefined
   guard: IdentityGuard | undefined
 }
 
 export async function openNode(options: NodeOptions & StorageOptions): Promise<Node> {
-  const node = await composeNode(options, await openStorage(options))
+  const shared = options.shared && (await checkReleases(options, options.shared))
+  const storage = await openStorage(options).catch(async (error: unknown) => {
+    if (shared !== options.shared) await (await shared?.openProbeTransport())?.close()
+    throw error
+  })
+  const node = await composeNode({ ...options, ...(shared && { shared }) }, storage)
   const stopWatching = reportReplacedFiles(node.store, options.logger)
   return { ...node, close: () => node.close().finally(stopWatching) }
 }
@@ -276,9 +285,7 @@ function createStore(resources: Resources, rpc: RpcRecorder | undefined, identit
       topic === 'audit' ? audit.query(query) : options.queryDiagnostics?.(topic, query),
     auditDelete: audit.observe,
     identify: (other) => identity().guard?.identify(other === BEACON_SUPPORT_ID ? id : other),
-    // Stores of earlier releases send no beacons, but respond to the selector's pings.
-    discovered: () =>
-      [...identity().membership.contacts, ...(transport.selector?.report().peers ?? [])].map((peer) => peer.store),
+    discovered: () => identity().membership.contacts.map((peer) => peer.store),
     onRollback: (setBack) => identity().guard?.recordRollback(setBack),
     onFatal: fail,
   })
@@ -292,6 +299,7 @@ function connectStore({ options, storage, transport, closers }: Resources, store
   const membership = new ClusterMembership({
     ...options,
     incarnation: storage.incarnation,
+    release: VERSION,
     cluster: shared?.cluster ?? '',
     initialMembers: join ? [] : store.options.placementShard.replicas.map((replica) => replica.store),
     file: storage.cluster,
@@ -302,8 +310,10 @@ function connectStore({ options, storage, transport, closers }: Resources, store
   store.addService(() => ({ conditions: () => membership.conditions() }))
   if (!join && bootstrap.stores.join() === id)
     store.addService(() => ({ conditions: () => loneFounderConditions(store) }))
-  const gate = shared && new PeerGate(membership, transport, clock, (request) => store.onRequest(request))
-  const identity: Identity = { membership, gate, guard: undefined }
+  const releases = shared && new PeerReleases(membership, transport, clock, events)
+  if (releases !== undefined) store.addService(() => ({ conditions: () => releases.conditions() }))
+  const gate = releases && new PeerGate(membership, releases, clock, (request) => store.onRequest(request))
+  const identity: Identity = { membership, gate, releases, guard: undefined }
   // The store responds to peers as soon as the transport is open, even before it has any state.
   transport.start({
     onItems: (from, lane, items, theirs) => {
@@ -311,7 +321,7 @@ function connectStore({ options, storage, transport, closers }: Resources, store
     },
     onRequest: (request) => (gate ?? store).onRequest(request),
     onWatermark: (from, watermark, theirs) => {
-      if (gate?.admitsItems(from, theirs) !== false) store.revocations.hear(from, watermark)
+      if (gate?.isMember(from, theirs) !== false) store.revocations.hear(from, watermark)
     },
     onState: (state) => {
       if (state === 'open') {
@@ -356,6 +366,7 @@ function createIdentityGuard(
     ...shared,
     id,
     incarnation: storage.incarnation,
+    release: VERSION,
     clock,
     random,
     logger,
@@ -383,13 +394,14 @@ function createIdentityGuard(
 async function claimStoreId(
   { options, storage, closers }: Resources,
   shared: SharedId,
-  { membership, gate, guard }: Identity & { readonly guard: IdentityGuard },
+  { membership, gate, releases, guard }: Identity & { readonly guard: IdentityGuard },
   probeTransport: Transport,
   late: LateTransport,
 ): Promise<void> {
   const { stage, initialMembers } = membership.self
   const mayBootstrapAlone = stage === 'empty' && initialMembers === options.id
   await untilConnected(options.clock, probeTransport, shared.hostsBroker === true && mayBootstrapAlone)
+  await shared.checkReleases?.()
   await surveyAtStartup(membership, probeTransport, options.clock, shared)
   await guard.claim(probeTransport, (map) => membership.isForeignMap(map))
   await probeTransport.close()
@@ -397,9 +409,10 @@ async function claimStoreId(
   storage.join?.()
   await guard.begin()
   const admit: TransportOptions['admit'] = (address, incarnation, session) =>
-    gate?.admitsInstance(address, incarnation) ? guard.admit(address, incarnation, session) : 'never'
+    gate?.admitsInstance(incarnation) ? guard.admit(address, incarnation, session) : 'never'
   const instance = { session: guard.session, admit }
-  await late.become(await options.openTransport(storage.incarnation, instance))
+  const opened = await options.openTransport(storage.incarnation, instance)
+  await late.become(opened, (store) => releases?.isSupported(store) === true)
   membership.start(late, guard.session)
   await guard.confirmUnique()
   if (!closers.isClosing) guard.startAnnouncing()
@@ -422,13 +435,13 @@ async function startReplicas(
 async function mayBootstrap(
   { options, storage, transport, fail }: Resources,
   store: Store,
-  { membership, gate }: Identity,
+  { membership, releases }: Identity,
 ): Promise<boolean> {
   const { id, clock } = options
   const { incarnation } = storage
   const initialMembers = store.options.placementShard.replicas.map((replica) => replica.store)
   if (options.join || !initialMembers.includes(id) || membership.self.stage !== 'empty') return false
-  const broker = gate && brokerChecks(membership, gate, transport, options)
+  const broker = releases && brokerChecks(membership, releases, transport, options)
   const decision = decideBootstrap({ clock, transport, id, incarnation, initialMembers, broker })
   const verdict = await Promise.race([decision, sleep(clock, BOOTSTRAP_WAIT_MS)])
   if (verdict?.kind === 'refuse') throw new IdentityError('STORE_MISMATCH', verdict.reason)

@@ -22,6 +22,8 @@ export interface Host {
   readonly logger: Logger | undefined
   readonly events: EventBus | undefined
   readonly machines: MachineTable
+  /** Aborts the start. */
+  readonly signal?: AbortSignal | undefined
   /** Describes a node without a broker. The configuration then applies only to the gateway and the diagnostics. */
   readonly standalone?: NodeSettings
 }

@@ -178,6 +178,7 @@ async function connectToStores(config: Config, { logger, processEvents, tracing 
   })
   const memory = new MemoryBudget(clock, config.store.memoryBytes ?? defaultMemoryBytes('dedicated'))
   const following = new FollowingRouter({
+    release: VERSION,
     addAdmin: featureAdmin,
     memory,
     clock,

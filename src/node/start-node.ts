@@ -125,6 +125,7 @@ export async function startNode(
       memoryBytes,
       machines: host?.machines ?? new Map(),
       modules,
+      signal: host?.signal,
     })
     node = opened
     await processEvents.keepHistory(config.storage.engine === 'memory' ? undefined : config.store.dir)

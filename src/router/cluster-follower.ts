@@ -19,6 +19,8 @@ import type { Transport } from '../transport/index.ts'
 export interface FollowerOptions {
   readonly clock: Clock
   readonly transport: Transport
+  /** The client's own, which each query states to all stores. */
+  readonly release: string
   /** Identifies a cluster that had no identity when the client connected. */
   readonly map: () => ShardMap
   /** Called before the transport fails the requests to the earlier cluster. */
@@ -131,7 +133,10 @@ export class ClusterFollower {
     this.#strangers.clear()
     if (strangers.length > 0) this.#probeOwn()
     const replyTo = BEACON_TOPICS.replyTo(transport.address)
-    transport.announce(BEACON_TOPICS.stores, encodeBeacon({ replyTo, beacon: undefined }))
+    transport.announce(
+      BEACON_TOPICS.stores,
+      encodeBeacon({ replyTo, beacon: undefined, clientRelease: this.#options.release }),
+    )
     this.#timer?.cancel()
     this.#timer = clock.after(ROUND_MS, () => this.#endRound(strangers))
   }

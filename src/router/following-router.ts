@@ -16,7 +16,7 @@ export class FollowingRouter<Added = unknown> {
   readonly #options: RouterOptions<Added>
   #composed: ComposedRouter<Added>
 
-  constructor(options: RouterOptions<Added>) {
+  constructor(options: RouterOptions<Added> & { readonly release: string }) {
     this.#options = { ...options, onLeaderMissed: () => this.follower.suspect() }
     this.#composed = composeRouter(this.#options)
     this.follower = new ClusterFollower({

@@ -1,6 +1,6 @@
 /**
  * A client has no incarnation, so that field of its frames carries `@` and the identity of the cluster that it expects,
- * or a `provisionalIdentity`. Earlier releases ignore the field in requests.
+ * or a `provisionalIdentity`.
  */
 const PREFIX = '@'
 
@@ -8,7 +8,11 @@ export function clientIncarnation(identity: string): string {
   return PREFIX + identity
 }
 
+export function isClientIncarnation(incarnation: string): boolean {
+  return incarnation.startsWith(PREFIX)
+}
+
 /** Undefined for a store, and for a client that accepts any cluster. */
 export function expectedIdentity(incarnation: string): string | undefined {
-  return incarnation.startsWith(PREFIX) ? incarnation.slice(PREFIX.length) : undefined
+  return isClientIncarnation(incarnation) ? incarnation.slice(PREFIX.length) : undefined
 }

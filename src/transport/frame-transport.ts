@@ -274,6 +274,10 @@ export class FrameTransport implements Transport {
     return known === undefined || known.session === 0 ? Number.NEGATIVE_INFINITY : known.lastFrameMs
   }
 
+  sessionOf(peer: PeerAddress): number {
+    return this.#peers.find(peer)?.session ?? 0
+  }
+
   setWatermark(watermark: number): void {
     this.#sender.watermark = watermark === 0 ? undefined : encodeWatermark(watermark)
   }

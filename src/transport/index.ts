@@ -1,6 +1,6 @@
 /** Messaging between the processes of a cluster: the port and its adapters. Independent of Raft, shards and HTTP. */
 export { type ChannelName, CONNECTIONS } from './channels.ts'
-export { expectedIdentity } from './client-binding.ts'
+export { expectedIdentity, isClientIncarnation } from './client-binding.ts'
 export { type FrameEntry, readFrame } from './frame.ts'
 export { type FrameKeys, findUnusableKey } from './frame-authenticator.ts'
 export { FrameTransport, type TransportOptions } from './frame-transport.ts'

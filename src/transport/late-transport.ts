@@ -13,6 +13,7 @@ export class LateTransport implements Transport {
   readonly address: PeerAddress
   readonly #soon: (run: () => void) => void
   #real: Transport | undefined
+  #mayReceiveItems: (peer: PeerAddress) => boolean = () => false
   #handlers: TransportHandlers | undefined
   #watermark = 0
   #isClosed = false
@@ -23,10 +24,14 @@ export class LateTransport implements Transport {
     this.#soon = soon
   }
 
-  /** Starts delegating to `real`, or closes it if this transport is already closed. */
-  async become(real: Transport): Promise<void> {
+  /**
+   * Starts delegating to `real`, or closes it if this transport is already closed. Items are dropped unless
+   * `mayReceiveItems` holds for their recipient.
+   */
+  async become(real: Transport, mayReceiveItems: (peer: PeerAddress) => boolean): Promise<void> {
     assert(this.#real === undefined && real.address === this.address, `${this.address} cannot become ${real.address}`)
     this.#real = real
+    this.#mayReceiveItems = mayReceiveItems
     real.setWatermark(this.#watermark)
     if (this.#isClosed) await real.close()
     else if (this.#handlers !== undefined) real.start(this.#handlers)
@@ -47,7 +52,7 @@ export class LateTransport implements Transport {
   }
 
   send(to: PeerAddress, lane: Lane, item: Uint8Array): boolean {
-    return this.#real?.send(to, lane, item) ?? false
+    return this.#mayReceiveItems(to) && this.#real?.send(to, lane, item) === true
   }
 
   request(to: PeerAddress, body: Uint8Array, timeoutMs: number, done: RequestDone, congestedTimeoutMs?: number): void {
@@ -81,6 +86,10 @@ export class LateTransport implements Transport {
 
   lastFrameMs(peer: PeerAddress): number {
     return this.#real?.lastFrameMs(peer) ?? Number.NEGATIVE_INFINITY
+  }
+
+  sessionOf(peer: PeerAddress): number {
+    return this.#real?.sessionOf(peer) ?? 0
   }
 
   isAbsent(peer: PeerAddress): boolean {

@@ -4,7 +4,7 @@
  * | value                          | meaning                                                        |
  * |--------------------------------|----------------------------------------------------------------|
  * | 0                              | none                                                           |
- * | 1 to 2^52                      | random: clients, and stores of releases without generations    |
+ * | 1 to 2^52                      | random: clients                                                |
  * | 2^52 + gen * 2^20 + random     | stores; `gen` is the directory generation at process start     |
  *
  * The generation only increases, so a receiver can order two instances regardless of arrival order. The random part

@@ -117,6 +117,8 @@ export interface Transport {
   isAbsent(peer: PeerAddress): boolean
   /** The monotonic time of the peer's last frame. Negative infinity if it has sent none, or has been evicted. */
   lastFrameMs(peer: PeerAddress): number
+  /** The session of the peer's current instance. 0 if it has sent no frame, or has been evicted. */
+  sessionOf(peer: PeerAddress): number
   /**
    * Immediately broadcasts a short message to all instances with an address, including the sender if it matches. It
    * bypasses streams and instance admission, with no delivery or ordering guarantee. Only transports with an explicit

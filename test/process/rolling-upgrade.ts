@@ -1,11 +1,17 @@
 /**
  * A rolling upgrade from a release. Stores are replaced one at a time under load, while the mixed cluster splits
- * shards and moves leaders. The history must be linearizable.
+ * shards and moves leaders. The history must be linearizable, and no request of that release's clients may fail.
  */
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import path from 'node:path'
+import { pathToFileURL } from 'node:url'
+import type * as Library from '../../src/index.ts'
+import type * as Recipes from '../../src/recipes/index.ts'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
-import { poll } from '../../tools/dev/cluster/poll.ts'
-import { EarlierBuild } from '../support/earlier-build.ts'
+import { delay, poll } from '../../tools/dev/cluster/poll.ts'
+import { EarlierBuild, RELEASES } from '../support/earlier-build.ts'
+import { ROOT } from '../support/places.ts'
 import type { ProcessCluster } from '../support/process-cluster.ts'
 import { withCluster } from '../support/process-cluster.ts'
 
@@ -18,18 +24,96 @@ async function operate(cluster: ProcessCluster, via: string, route: string, body
   })
 }
 
-export async function upgradeFrom(commit: string): Promise<void> {
+/** An application that embeds the store, and uses it until it is stopped. A failure ends it with an error in its log. */
+function embeddedMember(library: string, configFile: string): string[] {
+  const script = `import { readFileSync } from 'node:fs'
+    import { setTimeout as sleep } from 'node:timers/promises'
+    const { startStore } = await import(${JSON.stringify(pathToFileURL(library).href)})
+    let isStopping = false
+    process.on('SIGTERM', () => (isStopping = true))
+    const db = await startStore(JSON.parse(readFileSync(${JSON.stringify(configFile)}, 'utf8')))
+    for (let round = 0; !isStopping; round++) {
+      await db.put('member/' + db.id, String(round))
+      if ((await db.text().get('member/' + db.id)) !== String(round)) throw new Error('a stale read')
+      await sleep(20)
+    }
+    await db.close()`
+  return [process.execPath, '--input-type=module', '-e', script]
+}
+
+/**
+ * Runs a program on a client of `build` until the result is called, which rejects if any request has failed. With
+ * `usesOnlyKeys`, it needs no format above 1.
+ */
+async function runClient(build: EarlierBuild, url: string, name: string, usesOnlyKeys: boolean) {
+  const { connect } = await build.import<typeof Library>('src/index.js')
+  const { Queue } = await build.import<typeof Recipes>('src/recipes/index.js')
+  const db = await connect(url)
+  const queue = new Queue(db, `${name}/jobs`)
+  let isStopping = false
+  const run = async (): Promise<void> => {
+    for (let round = 1; !isStopping; round++) {
+      await db.put(name, String(round))
+      assert.equal(await db.text().get(name), String(round))
+      await delay(20)
+      if (usesOnlyKeys) continue
+      const lock = await db.lock(`${name}/lock`, { ttl: 60 })
+      await db.transact(async (tx) => {
+        for (const key of [`!${name}`, `~${name}`]) tx.increment(key)
+      })
+      assert.equal(await db.text().get(`~${name}`), String(round))
+      await lock.release()
+      await queue.push(String(round))
+      const job = await queue.take({ ttl: 60 })
+      assert.equal(Buffer.from(job?.value ?? []).toString(), String(round))
+      await job?.done()
+    }
+  }
+  const running = run().finally(() => db.close())
+  // Reported by the result.
+  running.catch(() => {})
+  return (): Promise<void> => {
+    isStopping = true
+    return running
+  }
+}
+
+export interface UpgradeOptions {
+  /** Runs each store inside an application. */
+  readonly isEmbedded?: boolean
+  /** Bootstraps the cluster with release 0.1.0, so that it is still at format 1 when the upgrade begins. */
+  readonly isAtFirstFormat?: boolean
+}
+
+export async function upgradeFrom(commit: string, options: UpgradeOptions = {}): Promise<void> {
+  const { isEmbedded = false, isAtFirstFormat = false } = options
   const previous = new EarlierBuild(commit)
+  let founder = isAtFirstFormat ? new EarlierBuild(RELEASES['0.1.0']) : undefined
   const upgraded = new Set<string>()
+  const clients: (() => Promise<void>)[] = []
   try {
-    const commandOf = (store: string, file: string): string[] | undefined =>
-      upgraded.has(store) ? undefined : previous.command(file)
+    const commandOf = (store: string, file: string): string[] | undefined => {
+      if (!isEmbedded) return upgraded.has(store) ? undefined : (founder ?? previous).command(file)
+      return embeddedMember(path.join(upgraded.has(store) ? ROOT : previous.directory, 'dist/src/index.js'), file)
+    }
     await withCluster({ broker: ANY_BROKER, commandOf }, async (cluster) => {
+      if (founder !== undefined) {
+        await Promise.all(cluster.ids.map((id) => cluster.stop(id)))
+        founder.remove()
+        founder = undefined
+        await cluster.startAll()
+      }
       const keys = await cluster.keysPerShard(2)
       const load = cluster.load('upgrade', { keys, clients: 8 })
+      const urls = { native: cluster.broker.url, http: cluster.addresses.map((each) => `http://${each}`).join() }
+      for (const [name, url] of Object.entries(urls))
+        clients.push(await runClient(previous, url, name, isAtFirstFormat))
+      await load.succeed(100)
+      const { format } = JSON.parse(readFileSync(path.join(cluster.directory('s1'), 'flotilla.json'), 'utf8'))
+      assert.equal(format === 1, isAtFirstFormat)
       for (const id of cluster.ids) {
         await load.succeed(100)
-        await cluster.stop(id)
+        assert.equal((await cluster.stop(id)).code, 0)
         upgraded.add(id)
         await cluster.restart(id)
         // Exercise administrative requests between the two builds.
@@ -54,9 +138,12 @@ export async function upgradeFrom(commit: string): Promise<void> {
         const identities = new Set(documents.map((document) => (document as { identity?: string }).identity))
         return identities.size === 1 && !identities.has(undefined)
       })
+      await Promise.all(clients.map((stop) => stop()))
       await load.verify(cluster.readers())
     })
   } finally {
+    await Promise.allSettled(clients.map((stop) => stop()))
+    founder?.remove()
     previous.remove()
   }
 }

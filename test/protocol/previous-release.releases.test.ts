@@ -1,19 +1,19 @@
-/** The stores of the previous release accept requests with the extensions that were added since. */
+/** The previous release skips the fields that were added since. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type decodeRequest, encodeRequest } from '../../src/protocol/index.ts'
+import * as current from '../../src/protocol/index.ts'
 import { EarlierBuild, RELEASES, reasonToSkip } from '../support/earlier-build.ts'
 
-test('release 0.6.0 reads an overdue prepare as an ordinary one', {
-  skip: reasonToSkip(RELEASES['0.6.0']),
+test('release 0.7.0 skips the release in a beacon and in the query of a client', {
+  skip: reasonToSkip(RELEASES['0.7.0']),
 }, async (t) => {
-  const build = new EarlierBuild(RELEASES['0.6.0'])
+  const build = new EarlierBuild(RELEASES['0.7.0'])
   t.after(() => build.remove())
-  const earlier = await build.import<{ decodeRequest: typeof decodeRequest }>('src/protocol/index.js')
-  const request = { kind: 'write', shard: 7, rangeEpoch: 1, command: Uint8Array.of(1, 2), tokenName: 'app' } as const
-  const plain = encodeRequest(request)
-  const overdue = encodeRequest({ ...request, isOverdue: true })
-  assert.notDeepEqual(overdue, plain)
-  assert.equal(earlier.decodeRequest(overdue).ok, true)
-  assert.deepEqual(earlier.decodeRequest(overdue), earlier.decodeRequest(plain))
+  const previous = await build.import<typeof current>('src/protocol/index.js')
+  const sender = { store: 's1', incarnation: 'one', session: 1, sequence: 2, identity: 'abc', stage: 'data' } as const
+  const beacon = { ...sender, initialMembers: 's1', founders: [], members: [], hasDriver: true, isOutnumbered: false }
+  const announcement = current.encodeBeacon({ replyTo: '', beacon: { ...beacon, release: '0.8.0' } })
+  assert.deepEqual(previous.decodeBeacon(announcement), { replyTo: '', beacon })
+  const query = { replyTo: '@to-client', beacon: undefined }
+  assert.deepEqual(previous.decodeBeacon(current.encodeBeacon({ ...query, clientRelease: '0.8.0' })), query)
 })

@@ -27,7 +27,12 @@ export async function startNetworkedStore(
   workingDirectory: string,
 ): Promise<EmbeddedStore> {
   const paths = machines.filter((machine) => typeof machine === 'string')
-  const host = { logger, events, machines: toMachineTable(machines.filter((machine) => typeof machine !== 'string')) }
+  const host = {
+    logger,
+    events,
+    signal,
+    machines: toMachineTable(machines.filter((machine) => typeof machine !== 'string')),
+  }
   const loaded = loadSettings(paths.length === 0 ? settings : { ...settings, machines: paths }, 'startStore')
   if (!loaded.ok) throw invalidArgument(loaded.errors.join('\n'))
   throwIfAborted(signal)

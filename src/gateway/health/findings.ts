@@ -12,6 +12,7 @@ export const FINDINGS = {
     'critical',
     'Both clusters keep their data. Stop the stores of the unwanted one, move their directories aside, and start them with `cluster.join: true`. See docs/operations/cluster-identity.md.',
   ],
+  'store-outdated': ['warning', 'Stop that store, and start it on this release with its existing data.'],
   'lone-founder': ['warning', "Set `cluster.join: true` in that store's configuration, and restart it."],
   'store-unreachable': ['warning', 'Start the store again, with its existing data.'],
   'shard-leaderless': ['critical', "Start a majority of the shard's stores."],

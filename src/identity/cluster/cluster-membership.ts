@@ -20,18 +20,17 @@
  * - A store adopts an identity once. A leader whose directory already records one proposes that one, so an unsafe
  *   recovery cannot change it.
  * - A process adopts a peer's identity only after it has claimed its store id.
- * - Without a beacon, `PeerGate` admits only a store that the shard map has registered, or whose response to `identify`
- *   shows an earlier release. A lost message therefore never admits a store.
+ * - Without a beacon, `PeerGate` admits only a store that the shard map has registered. A lost message therefore never
+ *   admits a store.
  *
  * ## Failures
  *
  * - A starting store finds only another cluster, with at least two stores: it exits with STORE_MISMATCH (`survey.ts`).
  * - Two running clusters meet: they ignore each other and report `cluster-conflict`, and the smaller one is
- *   outnumbered. A cluster's size is the number of its stores that send beacons, plus the registered stores of its
- *   shard map that only respond to pings.
- * - The record is lost, or the directory is from an earlier release: the store proves its cluster by `relation.ts`.
+ *   outnumbered. A cluster's size is the number of its stores that send beacons.
+ * - The record is lost, or the directory predates identities: the store proves its cluster by `relation.ts`.
  *
- * An identity in every frame would need no beacons, but earlier releases reject unknown frames.
+ * An identity in every frame would need no beacons, but would change the frame format.
  */
 import type { ShardMap, StoreId } from '../../../shard-map/index.ts'
 import {
@@ -55,13 +54,14 @@ import type { SmallRecord } from '../../storage/index.ts'
 import type { Transport } from '../../transport/index.ts'
 import { BEACON_INTERVAL_MS, BeaconTable } from './beacon-table.ts'
 import { ClusterRecord } from './cluster-record.ts'
-import { clustersOf, describeConflict, largestCluster, sizeOf } from './conflict.ts'
+import { describeConflict, largestCluster } from './conflict.ts'
 import type { LocalState } from './local-state.ts'
 import { hasCluster, mayAdopt, type Relation, relationOf } from './relation.ts'
 
 export interface ClusterMembershipOptions {
   readonly id: StoreId
   readonly incarnation: string
+  readonly release: string
   /** The cluster's name, for messages. */
   readonly cluster: string
   /** Empty if this store may not bootstrap. */
@@ -118,7 +118,7 @@ export class ClusterMembership {
   }
 
   get self(): Beacon {
-    const { id: store, incarnation, initialMembers, local } = this.#options
+    const { id: store, incarnation, release, initialMembers, local } = this.#options
     const { identity, founders } = this.#record
     const { stage, members, hasDriver } = local
     return {
@@ -133,6 +133,7 @@ export class ClusterMembership {
       members,
       hasDriver,
       isOutnumbered: this.#isOutnumbered,
+      release,
     }
   }
 
@@ -221,7 +222,7 @@ export class ClusterMembership {
     if (this.#transport === undefined) return
     // An outage of the larger cluster must not hand its clients to this one.
     const foreign = this.related('foreign', this.#isOutnumbered ? this.peers.recent : this.peers.running)
-    this.#isOutnumbered = foreign.length > 0 && this.#isSmallerThanAnyOf(foreign)
+    this.#isOutnumbered = foreign.length > 0 && largestCluster(foreign).length > 1 + this.related('same').length
     const { self } = this
     if (!this.#isListedWithCluster && hasCluster(self)) {
       this.#isListedWithCluster = true
@@ -251,16 +252,6 @@ export class ClusterMembership {
     if (other.length === 0) return []
     const detail = describeConflict(this.#options.cluster, [this.self, ...this.related('same')], other)
     return [{ code: 'cluster-conflict', detail }]
-  }
-
-  /** Stores of earlier releases send no beacons, but respond to pings. */
-  #isSmallerThanAnyOf(foreign: readonly Beacon[]): boolean {
-    const { self } = this
-    const senders = new Set([self, ...this.peers.running, ...foreign].map(({ store }) => store))
-    const earlier = (this.#transport?.selector?.report().peers ?? []).filter(({ store }) => !senders.has(store))
-    const running = earlier.filter(({ reachable }) => reachable)
-    const ownSize = sizeOf([self, ...this.related('same')], running)
-    return clustersOf(foreign).some((other) => sizeOf(other, this.#isOutnumbered ? earlier : running) > ownSize)
   }
 
   #learn(beacon: Beacon): void {

@@ -1,5 +1,5 @@
 /**
- * A data directory's record of its cluster, in the files `cluster.0` and `cluster.1`, which earlier releases ignore:
+ * A data directory's record of its cluster, in the files `cluster.0` and `cluster.1`:
  *
  *   { format: 1, identity, founders: [incarnation, ...] }
  *

@@ -3,17 +3,10 @@ import { type Beacon, IdentityError, type ProcessInfo } from '../../protocol/ind
 
 const NAMED_MAX = 5
 
-export function clustersOf(beacons: readonly Beacon[]): Beacon[][] {
+function clustersOf(beacons: readonly Beacon[]): Beacon[][] {
   const clusters = new Map<string, Beacon[]>()
   for (const beacon of beacons) clusters.set(beacon.identity, [...(clusters.get(beacon.identity) ?? []), beacon])
   return [...clusters.values()]
-}
-
-/** Counts the senders of a cluster's beacons, and the stores without beacons that have registered with it. */
-export function sizeOf(cluster: readonly Beacon[], earlier: readonly { readonly store: string }[]): number {
-  const registered = cluster.flatMap(({ members }) => members).filter(({ incarnation }) => incarnation !== '')
-  const ids = new Set(registered.map(({ id }) => id))
-  return cluster.length + earlier.filter(({ store }) => ids.has(store)).length
 }
 
 /** Returns the beacons of the cluster with the most stores. */

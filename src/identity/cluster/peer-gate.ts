@@ -2,19 +2,19 @@
  * Keeps the traffic of other clusters from a store. A store's frames carry its incarnation, which its beacon ties to a
  * cluster. A client's frames carry the identity that it expects, or nothing.
  *
- * Earlier releases send no beacons. Silence cannot show that, so an unknown store is asked to `identify` a reserved id,
- * which only releases with beacons know.
+ * Raft traffic also requires a supported release (`releases.ts`), and an outdated store's requests are dropped.
  */
 import type { StoreId } from '../../../shard-map/index.ts'
 import type { Clock } from '../../base/index.ts'
-import { callStore, decodeAnnouncement, decodeRequest } from '../../protocol/index.ts'
-import { expectedIdentity, type IncomingRequest, type Transport } from '../../transport/index.ts'
+import { decodeAnnouncement, decodeRequest } from '../../protocol/index.ts'
+import { expectedIdentity, type IncomingRequest, isClientIncarnation } from '../../transport/index.ts'
 import type { ClusterMembership } from './cluster-membership.ts'
 import { isExpected } from './relation.ts'
+import type { PeerReleases } from './releases.ts'
 
+/** Release 0.7.0 asks a store to `identify` this id, and admits it without a beacon unless it returns an instance. */
 export const BEACON_SUPPORT_ID = '@beacons'
 
-const QUERY_TIMEOUT_MS = 1_000
 const QUERY_PAUSE_MS = 100
 /** Limits for the requests that wait for their sender's beacon. Others are dropped, as if they were lost. */
 const HELD_REQUESTS_MAX = 256
@@ -23,50 +23,52 @@ const HELD_MS_MAX = 1_000
 
 export class PeerGate {
   readonly #membership: ClusterMembership
-  readonly #transport: Transport
+  readonly #releases: PeerReleases
   readonly #clock: Clock
   readonly #deliver: (request: IncomingRequest) => void
-  /** Caches the incarnations whose traffic passes. */
+  /** Caches the incarnations of this cluster's stores. */
   readonly #admitted = new Set<string>()
-  /** Stores whose current process runs an earlier release. `Inbox` checks their incarnations. */
-  readonly #earlier = new Set<StoreId>()
   readonly #querying = new Set<StoreId>()
   #held: { readonly request: IncomingRequest; readonly untilMs: number }[] = []
 
   constructor(
     membership: ClusterMembership,
-    transport: Transport,
+    releases: PeerReleases,
     clock: Clock,
     deliver: (request: IncomingRequest) => void,
   ) {
     this.#membership = membership
-    this.#transport = transport
+    this.#releases = releases
     this.#clock = clock
     this.#deliver = deliver
     membership.onChange = (beacon) => {
       if (beacon === undefined) this.#admitted.clear()
-      else this.#admitted.delete(beacon.incarnation)
+      else {
+        this.#admitted.delete(beacon.incarnation)
+        releases.onBeacon(beacon)
+      }
       this.#release()
     }
   }
 
   /** Whether a process may become the transport's peer under its address. */
-  admitsInstance(address: string, incarnation: string): boolean {
+  admitsInstance(incarnation: string): boolean {
     const expected = expectedIdentity(incarnation)
     if (expected !== undefined) return isExpected(this.#membership.self, expected)
-    if (this.#membership.relationTo(incarnation) === 'foreign') return false
-    this.#earlier.delete(address)
-    return true
+    return this.#membership.relationTo(incarnation) !== 'foreign'
   }
 
   /** Whether the sender's Raft messages, Raft snapshots and liveness messages pass. */
   admitsItems(from: StoreId, incarnation: string): boolean {
+    return this.isMember(from, incarnation) && this.#releases.isSupported(from)
+  }
+
+  /** Whether the sender is a store of this cluster, of any release. */
+  isMember(from: StoreId, incarnation: string): boolean {
     if (this.#admitted.has(incarnation)) return true
     const relation = this.#membership.relationTo(incarnation)
     const isAdmitted =
-      relation === undefined
-        ? this.#isRegistered(incarnation) || this.#earlier.has(from)
-        : relation === 'same' || relation === 'presumed'
+      relation === undefined ? this.#isRegistered(incarnation) : relation === 'same' || relation === 'presumed'
     if (isAdmitted) this.#admitted.add(incarnation)
     else if (relation !== 'foreign') this.#query(from)
     return isAdmitted
@@ -96,20 +98,12 @@ export class PeerGate {
     else if (this.#held.length < HELD_REQUESTS_MAX) this.#held.push({ request, untilMs })
   }
 
-  /** Returns false, and starts to find out, if that is not known. */
-  runsEarlierRelease(store: StoreId): boolean {
-    if (!this.#earlier.has(store)) this.#query(store)
-    return this.#earlier.has(store)
-  }
-
   #admitsRequest({ from, incarnation }: IncomingRequest): boolean {
-    if (incarnation === '' || this.#admitted.has(incarnation)) return true
     // The transport has checked a client through `admitsInstance`.
-    if (expectedIdentity(incarnation) !== undefined) {
-      this.#admitted.add(incarnation)
-      return true
-    }
-    return this.#membership.relationTo(incarnation) === 'joining' || this.admitsItems(from, incarnation)
+    if (incarnation === '' || isClientIncarnation(incarnation)) return true
+    if (this.#releases.isOutdated(from)) return false
+    if (this.#admitted.has(incarnation)) return true
+    return this.#membership.relationTo(incarnation) === 'joining' || this.isMember(from, incarnation)
   }
 
   #isRegistered(incarnation: string): boolean {
@@ -120,19 +114,10 @@ export class PeerGate {
     if (this.#querying.has(store)) return
     this.#querying.add(store)
     this.#membership.query(store)
-    callStore(
-      this.#transport,
-      store,
-      { kind: 'identify', store: BEACON_SUPPORT_ID },
-      QUERY_TIMEOUT_MS,
-      (reply, failure) => {
-        if (failure === 'closed') return
-        const isUnknownRequest = reply?.kind === 'error' && !reply.error.retryable
-        if (isUnknownRequest || (reply?.kind === 'identity' && reply.instance === undefined)) this.#earlier.add(store)
-        this.#release()
-        this.#clock.after(QUERY_PAUSE_MS, () => this.#querying.delete(store))
-      },
-    )
+    this.#clock.after(QUERY_PAUSE_MS, () => {
+      this.#querying.delete(store)
+      this.#release()
+    })
   }
 
   #release(): void {

@@ -7,7 +7,7 @@
  * - The peer's map awaits it as an initial member, and it has no log entry. This covers a member that starts late.
  *
  * An empty store needs no proof, and adopts the identity of a cluster that has a placement driver. Two upgraded stores
- * without an identity communicate as before, unless their maps show different clusters.
+ * without an identity communicate, unless their maps show different clusters.
  */
 import { type Beacon, provisionalIdentity, sharesIncarnation } from '../../protocol/index.ts'
 
@@ -16,7 +16,7 @@ export type Relation =
   | 'same'
   /** Provably two clusters. */
   | 'foreign'
-  /** Both have data from an earlier release, and at least one has no shard map. They communicate as in that release. */
+  /** Both have data that predates identities, and at least one has no shard map. All traffic passes. */
   | 'presumed'
   /** Neither has an identity, and one is empty. Requests pass, but Raft messages do not. */
   | 'joining'
@@ -46,7 +46,7 @@ export function mayAdopt(self: Beacon, peer: Beacon): boolean {
 /** Whether the store belongs to the cluster that a client expects. */
 export function isExpected(self: Beacon, expected: string): boolean {
   if (!expected.startsWith(provisionalIdentity(''))) return expected === self.identity
-  // An upgraded store that has no map yet cannot tell, and serves the client as its earlier release did.
+  // An upgraded store that has no map yet cannot tell, and serves the client.
   if (self.identity === '' && self.stage === 'data' && self.founders.length + self.members.length === 0) return true
   return knownStores(self).some(({ incarnation }) => provisionalIdentity(incarnation) === expected)
 }

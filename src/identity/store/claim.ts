@@ -112,8 +112,8 @@ async function checkWithPeer(options: ClaimOptions, store: StoreId): Promise<Cla
  * Retries until a store has responded to all requests. Returns undefined if its address is unused, it stays
  * unresponsive for `timeoutMs`, or the transport closes. An unreadable response becomes an undefined element.
  */
-async function queryStore(
-  { clock, probeTransport }: ClaimOptions,
+export async function queryStore(
+  { clock, probeTransport }: Pick<ClaimOptions, 'clock' | 'probeTransport'>,
   store: StoreId,
   timeoutMs: number,
   requests: readonly Request[],

@@ -61,6 +61,7 @@ import { InstanceRegistry, isAhead, isFenced } from './instance-registry.ts'
 export interface IdentityGuardOptions {
   readonly id: StoreId
   readonly incarnation: string
+  readonly release: string
   readonly cluster: string
   readonly processInfo: ProcessInfo
   readonly clock: Clock
@@ -318,11 +319,11 @@ export class IdentityGuard {
   /** Writes are serialised, and each saves the state as of when it runs. */
   #write(generation: number): Promise<void> {
     const write = async (): Promise<void> => {
-      const { record, clock } = this.#options
+      const { record, clock, release } = this.#options
       const { changes } = this.#registry
       this.#generationWritten = Math.max(this.#generationWritten, generation)
       const generations = { stamp: this.#generationWritten, stores: [...this.#registry.all()], setBack: this.#rollback }
-      await record?.write(writeGenerations(generations))
+      await record?.write(writeGenerations({ ...generations, release }))
       this.#changesWritten = changes
       this.#writtenMs = clock.nowMs()
     }

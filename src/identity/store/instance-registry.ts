@@ -13,10 +13,7 @@ import type { Random } from '../../base/index.ts'
 import type { FencedStore, StoreInstance } from '../../protocol/index.ts'
 import { type Admission, sessionForGeneration, sessionGeneration } from '../../transport/index.ts'
 
-/**
- * The generation recorded for a permanently fenced store. No directory reaches it, so the old data always loses.
- * Releases without fencing treat that data as rolled back, which also keeps it out of service.
- */
+/** The generation recorded for a permanently fenced store. No directory reaches it, so the old data always loses. */
 const FENCED_GENERATION = 2 ** 31
 
 export function isFenced({ generation }: Pick<StoreInstance, 'generation'>): boolean {

@@ -1,12 +1,13 @@
 /**
- * Beacons state which cluster a store belongs to. They are broadcast on topics that earlier releases do not subscribe
- * to. A message is a MessagePack array, to which later releases may append fields:
+ * Beacons state which cluster a store belongs to. A message is a MessagePack array, to which later releases may append
+ * fields:
  *
- *   [format 1, reply topic or '', beacon or null]
+ *   [format 1, reply topic or '', beacon] or, from a client, [format 1, reply topic, null, release]
  *   beacon: [store, incarnation, session, sequence, identity, stage, initial members, [founder, ...],
- *            [store, incarnation, ...], has driver, is outnumbered]
+ *            [store, incarnation, ...], has driver, is outnumbered, release]
  *
- * A message with a reply topic is a query, which every store answers with its own beacon.
+ * A message with a reply topic is a query, which every store answers with its own beacon. Release 0.7.0 sends no
+ * `release`, and skips it.
  */
 import type { StoreId, StoreInfo } from '../../../shard-map/index.ts'
 import { pack } from '../../machine/index.ts'
@@ -49,20 +50,23 @@ export interface Beacon {
   readonly hasDriver: boolean
   /** Whether more stores of another cluster with this name are running, or were until recently. */
   readonly isOutnumbered: boolean
+  readonly release?: string | undefined
 }
 
 export interface BeaconMessage {
   readonly replyTo: string
   /** Undefined in a client's query. */
   readonly beacon: Beacon | undefined
+  readonly clientRelease?: string | undefined
 }
 
-export function encodeBeacon({ replyTo, beacon }: BeaconMessage): Uint8Array {
-  if (beacon === undefined) return pack([FORMAT, replyTo, null])
+export function encodeBeacon({ replyTo, beacon, clientRelease }: BeaconMessage): Uint8Array {
+  if (beacon === undefined) return pack([FORMAT, replyTo, null, clientRelease])
   const { store, incarnation, session, sequence, identity, initialMembers, founders, hasDriver, isOutnumbered } = beacon
   const members = beacon.members.flatMap((member) => [member.id, member.incarnation])
   const sender = [store, incarnation, session, sequence, identity, STAGES.indexOf(beacon.stage)]
-  return pack([FORMAT, replyTo, [...sender, initialMembers, founders, members, hasDriver, isOutnumbered]])
+  const cluster = [initialMembers, founders, members, hasDriver, isOutnumbered]
+  return pack([FORMAT, replyTo, [...sender, ...cluster, beacon.release]])
 }
 
 /** Returns undefined for invalid input or an unknown format. */
@@ -71,7 +75,8 @@ export function decodeBeacon(bytes: Uint8Array): BeaconMessage | undefined {
   if (fields.count() !== FORMAT) return undefined
   const replyTo = fields.text()
   const beacon = fields.optional(() => fields.nested(readBeacon))
-  return fields.failed || !REPLY_TOPIC.test(replyTo) ? undefined : { replyTo, beacon }
+  const clientRelease = readRelease(fields)
+  return fields.failed || !REPLY_TOPIC.test(replyTo) ? undefined : { replyTo, beacon, clientRelease }
 }
 
 function readBeacon(fields: FieldReader): Beacon {
@@ -87,10 +92,15 @@ function readBeacon(fields: FieldReader): Beacon {
     members: fields.flat(2, (item) => ({ id: item.text(), incarnation: item.text() })),
     hasDriver: fields.flag(),
     isOutnumbered: fields.flag(),
+    release: readRelease(fields),
   }
   // Both become parts of subjects or frame headers.
   if (!REPLY_TOPIC.test(BEACON_TOPICS.replyTo(beacon.store)) || !IDENTITY.test(beacon.identity)) fields.fail()
   return beacon
+}
+
+function readRelease(fields: FieldReader): string | undefined {
+  return fields.optional(() => fields.text())
 }
 
 /** Incarnations are random, so two lists of stores that share one describe the same cluster. */

@@ -7,7 +7,7 @@
  * | ping | `all` | `ping SENT_MS ADDRESS MONITOR` |
  * | pong | `MONITOR.ADDRESS` | `pong SENT_MS STORE moving`, or `staying` |
  *
- * Unknown kinds and further words are ignored. Stores before 0.3.0 do not subscribe.
+ * Unknown kinds and further words are ignored.
  */
 import { bytesToLatin1, type Clock, latin1ToBytes } from '../../base/index.ts'
 import { isAddress } from '../subject.ts'

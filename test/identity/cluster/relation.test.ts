@@ -52,8 +52,12 @@ for (const [name, own, theirs, relation, adopts] of CASES)
   })
 
 test('a beacon survives its encoding, unless it would yield an invalid subject', () => {
-  const beacon = beaconOf('s1', { ...LED, ...FOUNDER, ...listing('of-s1') })
-  assert.deepEqual(decodeBeacon(encodeBeacon({ replyTo: '@to-s1', beacon })), { replyTo: '@to-s1', beacon })
+  const beacon = beaconOf('s1', { ...LED, ...FOUNDER, ...listing('of-s1'), release: '1.2.3' })
+  for (const message of [
+    { replyTo: '@to-s1', beacon, clientRelease: undefined },
+    { replyTo: '@to-client', beacon: undefined, clientRelease: '1.2.3' },
+  ])
+    assert.deepEqual(decodeBeacon(encodeBeacon(message)), message)
   assert.equal(decodeBeacon(encodeBeacon({ replyTo: 'a b', beacon })), undefined)
   for (const store of ['a.b', ''])
     assert.equal(decodeBeacon(encodeBeacon({ replyTo: '', beacon: { ...beacon, store } })), undefined)

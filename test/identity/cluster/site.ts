@@ -9,6 +9,7 @@ import { FollowingRouter } from '../../../src/router/index.ts'
 import { MemoryDisk, MemoryFiles, MemoryFormatMark, openSegmentLog } from '../../../src/storage/index.ts'
 import { RAFT_SETTINGS_DEFAULT } from '../../../src/store/index.ts'
 import { systemClock as clock, newClientWorld, uniqueName } from '../../../src/system/adapters.ts'
+import { VERSION } from '../../../src/system/index.ts'
 import { CHANNELS } from '../../../src/transport/channels.ts'
 import { FrameTransport, type TransportOptions } from '../../../src/transport/index.ts'
 import type { Wire } from '../../../src/transport/wire.ts'
@@ -32,7 +33,7 @@ export class Site {
   /** The side of the broker to which new processes connect. */
   side = 0
   isPartitioned = false
-  /** Whether new processes exchange beacons, which those of earlier releases do not. */
+  /** Whether new processes exchange beacons. */
   hasBeacons = true
   hasWildcardSubscriber = false
   /** The stores that respond to the pings of new processes. */
@@ -93,7 +94,8 @@ export class Site {
   async client(): Promise<RouterClient> {
     const transport = this.connect(uniqueName())
     const close = (): Promise<void> => transport.close()
-    const following = new FollowingRouter({ clock, random: this.#random, transport, anyStore: () => 's1', close })
+    const options = { clock, random: this.#random, transport, anyStore: () => 's1', close }
+    const following = new FollowingRouter({ ...options, release: VERSION })
     await following.follower.started
     return new RouterClient(following, close, undefined, newClientWorld())
   }

@@ -4,7 +4,6 @@ import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { recordedPolicy } from '../../../src/base/index.ts'
 import { ConflictObserver } from '../../../src/identity/cluster/conflict-observer.ts'
-import { encodeReply } from '../../../src/protocol/index.ts'
 import { systemClock } from '../../../src/system/adapters.ts'
 import { memoryRecord } from '../../support/memory-record.ts'
 import { conditionOf, ready, Site, type Started, stop, THREE } from './site.ts'
@@ -169,24 +168,6 @@ test('a stray store stays outnumbered during an outage of the other cluster, unt
     assert.equal(observer.isOutnumbered(stray.membership.identity), false)
   }))
 
-test('stores without beacons count for the cluster that has registered them', () =>
-  Site.run(async (site) => {
-    site.pinged = THREE
-    const [s1, ...others] = await site.startAll(['s1', 's2', 's3'])
-    await stop(...others)
-    site.hasBeacons = false
-    await ready(...(await Promise.all(others.map(({ id, disk }) => site.start(id, THREE, disk)))))
-    site.hasBeacons = true
-    site.unreachable = THREE
-    const strays = await site.startAll(['s8', 's9'])
-    site.unreachable = []
-    await sleep(30_000)
-    assert.deepEqual(
-      [s1, ...strays].map(({ membership }) => membership.isOutnumbered),
-      [false, true, true],
-    )
-  }))
-
 test('a silent member prevents a bootstrap, but a wildcard subscriber does not', () =>
   Site.run(async (site) => {
     const frozen = site.connect('s2')
@@ -197,19 +178,6 @@ test('a silent member prevents a bootstrap, but a wildcard subscriber does not',
     site.hasWildcardSubscriber = true
     await frozen.close()
     await ready(s1)
-  }))
-
-test('the map of a discovered store without beacons prevents a bootstrap, and refuses a registered id', () =>
-  Site.run(async (site) => {
-    const [s2] = await site.startAll(['s2'])
-    const reply = encodeReply({ kind: 'map', map: s2.store.map.map, leaders: {} })
-    await stop(s2)
-    site.connect('s4').start({ onItems: () => {}, onState: () => {}, onRequest: (request) => request.reply(reply) })
-    site.pinged = ['s4']
-    await assert.rejects(site.start('s2', ['s2']), { code: 'STORE_MISMATCH' })
-    const s1 = await site.start('s1', ['s1'])
-    await sleep(20_000)
-    assert.equal(s1.store.replicas.size, 0)
   }))
 
 test('a store with cluster.join reports only its explicit bootstrap values', () =>

@@ -37,7 +37,7 @@ function remembering(instance: StoreInstance | undefined, incarnation = 'mine'):
 }
 
 const SILENT: Peer = () => 'no-answer'
-const OLDER_RELEASE: Peer = ({ kind }) =>
+const REJECTING: Peer = ({ kind }) =>
   kind === 'map'
     ? { kind: 'map', map: undefined, leaders: {} }
     : { kind: 'error', error: { code: 'INVALID_ARGUMENT', message: '', outcome: 'none', retryable: false } }
@@ -69,10 +69,10 @@ async function judge(peers: Readonly<Record<string, Peer>>, self = lifeOf()): Pr
   return [verdict, clock.nowMs()]
 }
 
-test('grants an unused id immediately, even with unreachable or older peers', async () => {
+test('grants an unused id immediately, even with peers that are unreachable or reject the request', async () => {
   for (const peers of [
     {},
-    { s2: OLDER_RELEASE },
+    { s2: REJECTING },
     { s2: remembering(undefined), s3: remembering(lifeOf({ generation: 4 })) },
   ]) {
     const [verdict, tookMs] = await judge(peers)
@@ -88,7 +88,7 @@ test('any response from the id rejects the claim, naming the holder if possible'
   const holder = lifeOf({ processInfo: { host: 'host-b', directory: '/copy', pid: 9, sinceMs: 0 } })
   for (const [peer, pattern] of [
     [remembering(holder), /process 9 on host-b, .* \/copy.*process 7 on host-a, .* \/data\/s1/],
-    [OLDER_RELEASE, /a process of an older release/],
+    [REJECTING, /a process that did not identify itself/],
   ] as const) {
     // This reason takes priority over a peer's rejection.
     const [verdict] = await judge({ s1: peer, s2: remembering(undefined, 'other data') })
@@ -157,6 +157,7 @@ function begin(
   const guard = new IdentityGuard({
     id: 's1',
     incarnation: 'mine',
+    release: '1.0.0',
     cluster: 'c',
     processInfo: { host: name, directory: `/data/${seed}`, pid: seed, sinceMs: 0 },
     clock,

@@ -1,0 +1,11 @@
+/** Rolling upgrades from the last release, beyond that of `upgrade.core.test.ts`. */
+import { test } from 'node:test'
+import { RELEASES, reasonToSkip } from '../support/earlier-build.ts'
+import { upgradeFrom } from './rolling-upgrade.ts'
+
+const commit = RELEASES['0.7.0']
+const skip = reasonToSkip(RELEASES['0.1.0'])
+
+test('embedded members are upgraded with their applications', { skip }, () => upgradeFrom(commit, { isEmbedded: true }))
+
+test('a cluster that is still at format 1 is upgraded', { skip }, () => upgradeFrom(commit, { isAtFirstFormat: true }))
