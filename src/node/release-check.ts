@@ -12,9 +12,9 @@ import type { StorageOptions } from './node-storage.ts'
 const POLL_MS = 50
 
 /**
- * Does nothing if this release has run on the directory. Otherwise it rejects with IdentityError, or returns `shared` with
- * the probe transport that it has opened. A directory with data waits here for its broker. An empty one has nothing to
- * protect, so without a broker it is checked later, and its gateway can report the wait.
+ * Does nothing if this release has run on the directory. Otherwise it rejects with IdentityError, or returns `shared`
+ * with the probe transport that it has opened. A directory with data waits here for its broker. An empty one has
+ * nothing to protect, so without a broker it is checked later, and its gateway can report the wait.
  */
 export async function checkReleases(options: NodeOptions & StorageOptions, shared: SharedId): Promise<SharedId> {
   const { id, clock, bootstrap, logger } = options

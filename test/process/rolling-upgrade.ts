@@ -24,7 +24,7 @@ async function operate(cluster: ProcessCluster, via: string, route: string, body
   })
 }
 
-/** An application that embeds the store, and uses it until it is stopped. A failure ends it with an error in its log. */
+/** An application that embeds the store, and uses it until it is stopped. A failure ends it with an error. */
 function embeddedMember(library: string, configFile: string): string[] {
   const script = `import { readFileSync } from 'node:fs'
     import { setTimeout as sleep } from 'node:timers/promises'

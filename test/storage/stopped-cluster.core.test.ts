@@ -1,4 +1,4 @@
-/** The oldest release with queues, TTLs, transactions and backups. `stopped-cluster.releases.test.ts` opens the others. */
+/** The oldest release with queues, TTLs, transactions and backups. The suite `releases` opens the others. */
 import { test } from 'node:test'
 import { openCluster } from './fixtures/open-cluster.ts'
 

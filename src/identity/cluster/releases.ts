@@ -4,7 +4,7 @@
  *
  * - Before a directory first runs this release, `refuseOutdatedStores` asks the running stores for theirs. Later starts
  *   do not ask, so an outdated store that has returned cannot keep the others from restarting.
- * - While the store runs, `PeerReleases` lets Raft traffic pass only to and from processes of a known, supported release.
+ * - While the store runs, `PeerReleases` lets Raft traffic pass only to and from a release known to be supported.
  *
  * Only a running process can state its release: formats do not identify one, and the shard map's is outdated after a
  * full stop. The beacons of 0.7.0 lack it, so such a store is asked with `describe`, which every release answers.
@@ -76,8 +76,8 @@ function requireSupported(self: StoreId, releases: Iterable<readonly [StoreId, s
 }
 
 /**
- * Asks the `known` stores, or if none runs those that respond to a ping, and then the stores of their shard maps. Rejects
- * with IdentityError if one is outdated.
+ * Asks the `known` stores, or if none runs those that respond to a ping, and then the stores of their shard maps.
+ * Rejects with IdentityError if one is outdated.
  */
 export async function refuseOutdatedStores(
   self: StoreId,
@@ -145,7 +145,7 @@ export class PeerReleases {
     return release !== undefined && !isSupported
   }
 
-  /** Resolves with whether all these stores have stated their release. Rejects with IdentityError if one is outdated. */
+  /** Resolves with whether all of them have stated their release. Rejects with IdentityError if one is outdated. */
   async confirmSupported(stores: readonly StoreId[]): Promise<boolean> {
     const { address } = this.#transport
     const unconfirmed = stores.filter((store) => store !== address && !this.isSupported(store))

@@ -10,7 +10,7 @@
  * pid is in use or it has a data engine open.
  *
  * The next generation is created with `link`, which succeeds for only one process. The highest generation is rewritten
- * but never removed. One race remains without the kernel lock: A reads generation 5 and is suspended; B takes 6 and dies;
+ * but never removed. A race remains without a kernel lock: A reads generation 5 and is suspended; B takes 6 and dies;
  * C takes 7 and removes 6; A resumes and creates 6 again. Every process therefore checks again after creating its file,
  * and A withdraws on seeing 7.
  */

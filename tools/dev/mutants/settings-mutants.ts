@@ -247,7 +247,7 @@ export const SETTINGS_MUTANTS: readonly Mutant[] = [
     id: 'hear the revocations of another cluster',
     area: 'token fence',
     file: 'src/node/node.ts',
-    before: 'if (gate?.admitsItems(from, theirs) !== false) store.revocations',
+    before: 'if (gate?.isMember(from, theirs) !== false) store.revocations',
     after: 'store.revocations',
     breaks: 'another cluster locks out no token',
   },
