@@ -94,9 +94,10 @@ export async function readAll(
   try {
     while (all.length < itemsMax) {
       const entries = await iterator.next(Math.min(PAGE_ITEMS, itemsMax - all.length))
-      if (entries.length === 0) break
+      if (entries.length === 0) return all
       all.push(...entries)
     }
+    await iterator.verify()
     return all
   } finally {
     await iterator.close()

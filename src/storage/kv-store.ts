@@ -25,6 +25,8 @@ export interface IterateOptions {
   readonly pageBytes: number
   /** If set, the caller does not call `next` again once it has this many entries. That can make `verify` cheaper. */
   readonly limit?: number
+  /** If set, `next` rejects at the first corrupt page, at the price of keeping the iterator open for longer. */
+  readonly checksEachPage?: boolean
 }
 
 export interface EngineIterator {
@@ -33,8 +35,8 @@ export interface EngineIterator {
    */
   next(itemsMax: number): Promise<EngineEntry[]>
   /**
-   * Rejects with DAMAGED if unreadable data was skipped. `next` checks this only at the end of the range, so a reader
-   * that stops earlier must call it. Call it once, after the last `next`.
+   * Rejects with DAMAGED if corrupt data was read or skipped. `next` checks this only at the end of the range, so a
+   * reader that stops earlier must call it before trusting any page. Call it once, after the last `next`.
    */
   verify(): Promise<void>
   /** Releases the iterator. Must be called exactly once, while no `next` is pending. */

@@ -53,7 +53,7 @@ testBothClients('ranges', {
     await using snapshot = await db.snapshot()
     const watch = db.watch()
     await watch.next()
-    const range = { prefix: '', idempotencyKey: 'clear' }
+    const range = { start: '\0', idempotencyKey: 'clear' }
     assert.equal(await db.deleteRange(range), 10_000)
     const deleted = new Set()
     for await (const event of watch) if (event.type === 'delete' && deleted.add(text(event.key)).size === 10_000) break

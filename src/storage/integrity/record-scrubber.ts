@@ -83,7 +83,8 @@ export class RecordScrubber implements Scrubber {
 
   async #scrubPage(hooks: ScrubberHooks): Promise<number> {
     const range = { start: this.#next, end: DATA_RANGE.end }
-    const iterator = this.#kv().iterate(range, { reverse: false, keysOnly: false, pageBytes: PAGE_BYTES })
+    const options = { reverse: false, keysOnly: false, pageBytes: PAGE_BYTES, checksEachPage: true }
+    const iterator = this.#kv().iterate(range, options)
     const entries = await iterator.next(PAGE_ITEMS).finally(() => iterator.close())
     let bytes = 0
     for (const [key, value] of entries) {

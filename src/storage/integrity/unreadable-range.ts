@@ -30,9 +30,10 @@ export async function readUntilCorrupt(
   { reverse, visit, recordsMax = Number.POSITIVE_INFINITY }: ReadOptions,
 ): Promise<EngineRange | undefined> {
   const position = new ScanPosition(range, reverse)
+  const options = { reverse, keysOnly: visit === undefined, pageBytes: PAGE_BYTES, checksEachPage: true }
   // A failed page returns nothing, so approach the block again in smaller steps.
   for (const items of PAGE_ITEMS) {
-    const iterator = kv.iterate(position.remaining, { reverse, keysOnly: visit === undefined, pageBytes: PAGE_BYTES })
+    const iterator = kv.iterate(position.remaining, options)
     try {
       for (let records = 0; ; ) {
         const page = await iterator.next(items).catch(ignoreCorruption)

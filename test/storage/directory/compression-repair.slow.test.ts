@@ -4,6 +4,8 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { ClassicLevel } from 'classic-level'
+import { DATA_RANGE } from '../../../src/storage/layout.ts'
 import { poll } from '../../../tools/dev/cluster/poll.ts'
 import { blockWith, makeUndecodable } from '../../support/storage/compression.ts'
 import { newCluster } from '../../support/storage/directories.ts'
@@ -23,9 +25,26 @@ test('a store whose compaction meets a corrupt block keeps running, and rebuilds
     await compact()
     return blockWith(victim.dir, valueFor('key/1250'))
   })
-  makeUndecodable(block)
+  const level = path.join(victim.dir, 'level')
   await write(['key/1000', 'key/1499'])
-  const engineLog = path.join(victim.dir, 'level', 'LOG.old')
+  await poll('keys on both sides of the block are in the memtable', WAIT_MS, () => {
+    const logs = fs.readdirSync(level).filter((name) => name.endsWith('.log'))
+    return logs.some((name) => fs.readFileSync(path.join(level, name)).includes(valueFor('key/1499')))
+  })
+  // Any earlier, a background read could find the corruption first.
+  const { compactRange } = ClassicLevel.prototype
+  const hook = t.mock.method(
+    ClassicLevel.prototype,
+    'compactRange',
+    function (this: ClassicLevel, ...range: [string, string]) {
+      if (this.location === level && range[1] > DATA_RANGE.start) {
+        hook.mock.restore()
+        makeUndecodable(block)
+      }
+      return Reflect.apply(compactRange, this, range)
+    },
+  )
+  const engineLog = path.join(level, 'LOG.old')
   await poll('the engine has been reopened after a failed compaction', WAIT_MS, async () => {
     await compact()
     await store.put('tick', '')

@@ -108,6 +108,8 @@ for (const setting of ['none', 'snappy'] as const) {
         () => store.scan({ ...PAGE, end: forward.end, reverse: true }),
         () => store.pin(ALL).getMany([HIT]),
         () => store.pin(ALL).scan(forward),
+        () => store.pin(ALL).scan({ ...PAGE, start: keyOf(998), end: `${keyOf(1_001)}\0` }),
+        () => store.scan({ ...PAGE, start: keyOf(998) }),
         () => exportAll(store),
       ])
         await assert.rejects(read(), isDamaged, String(read))
@@ -195,9 +197,7 @@ test('without its MANIFEST, the store reads on and keeps no compacted table', as
   assert.deepEqual(fs.readdirSync(path.join(directory, 'level.unverified')), [])
 })
 
-test('a nearly full disk has no links to the inputs of a compaction, unless they are corrupt', async (t) => {
-  const { engine, directory, store } = await running(t, 'none')
-  const corrupt = String(Number.parseInt(path.basename(hideKey(directory)), 10))
+function fillDisk(t: TestContext): void {
   const { statfs } = fs.promises
   t.mock.method(fs.promises, 'statfs', async (folder: string) => ({ ...(await statfs(folder)), bavail: 1 }))
   syncBuiltinESMExports()
@@ -205,6 +205,43 @@ test('a nearly full disk has no links to the inputs of a compaction, unless they
     t.mock.restoreAll()
     syncBuiltinESMExports()
   })
+}
+
+test('on a nearly full disk, a write that can start a merge waits until levels 0 to 2 have no links', async (t) => {
+  // LevelDB puts these tables in levels 2, 1, 0, 0 and 0.
+  const { engine, directory } = await running(t, 'none', ['a', 'b', 'c', 'd', 'e'])
+  const countLinks = async (): Promise<number> => {
+    let count = -1
+    await engine.exclusively(async () => {
+      count = fs.readdirSync(path.join(directory, 'level.unverified')).length
+    })
+    return count
+  }
+  assert.equal(await countLinks(), 5)
+  fillDisk(t)
+  assert.equal(await countLinks(), 0)
+})
+
+test('a scan retains no tables of the engine while they are checked', async (t) => {
+  const { store, directory, age } = await running(t, 'none')
+  age()
+  const iterator = t.mock.method(ClassicLevel.prototype, 'iterator')
+  const prototype = await fileHandlePrototype(blockWith(directory, valueFor(0, 'new')).file)
+  const { read } = prototype
+  const codes = new Set<string>()
+  t.mock.method(prototype, 'read', async function (this: FileHandle, ...call: unknown[]) {
+    const native = iterator.mock.calls.at(-1)?.result ?? assert.fail('no iterator')
+    codes.add((await native.nextv(1).catch((error) => error)).code)
+    return await Reflect.apply(read, this, call)
+  })
+  assert.equal((await store.scan({ ...PAGE, itemsMax: 1_500, bytesMax: 200_000 })).more, true)
+  assert.deepEqual([...codes], ['LEVEL_ITERATOR_NOT_OPEN'])
+})
+
+test('a nearly full disk has no links to the inputs of a compaction, unless they are corrupt', async (t) => {
+  const { engine, directory, store } = await running(t, 'none')
+  const corrupt = String(Number.parseInt(path.basename(hideKey(directory)), 10))
+  fillDisk(t)
   const { compactRange } = ClassicLevel.prototype
   let linked: string[] = []
   t.mock.method(ClassicLevel.prototype, 'compactRange', function (this: ClassicLevel, ...range: [string, string]) {

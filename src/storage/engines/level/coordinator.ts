@@ -51,7 +51,7 @@ export class LocalCoordinator implements Coordinator {
   /** Like `write`, but asks for the keys only if a snapshot is open. */
   writeLazily(keys: () => readonly EngineKey[], write: () => Promise<void>): Promise<void> {
     return this.gate.run(async () => {
-      if (this.#verifier !== undefined) await this.#verifier.inputsChecked()
+      if (this.#verifier !== undefined) await this.#verifier.admitWrite()
       if (this.undoLog.hasSnapshots) await this.undoLog.save(keys())
       await write()
     })

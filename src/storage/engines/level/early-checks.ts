@@ -1,10 +1,12 @@
 /**
- * Verifies the inputs of a compaction in advance if the disk is nearly full. LevelDB starts its next compaction as soon as it
- * has deleted them, and would run out of space while their links await a check. A sound table therefore loses its link for
- * as long as the check is trusted, and regains it if it is still live then.
+ * Verifies the inputs of compactions in advance if the disk is nearly full. A merge of level 0 starts a series of compactions
+ * that rewrites most of level 2. LevelDB waits for no check, and would run out of space while the links of its inputs await
+ * one. A sound table therefore loses its link. Before the check expires, it is repeated if the engine is busy and still
+ * lacks room. Otherwise the table regains its link.
  */
 import type { Clock, Timer } from '../../../base/index.ts'
 import { diskSpaceOf } from '../../disk/disk-space.ts'
+import { SerialQueues } from '../serial-queues.ts'
 import { LEVEL_0_TABLES_MAX } from './compaction-space.ts'
 import type { LiveTable } from './manifest.ts'
 import { checkTable, URGENT_STEP_BYTES } from './table-check.ts'
@@ -12,14 +14,23 @@ import type { TableSet } from './table-set.ts'
 
 /** With more free space than this multiple of the inputs, their links do not matter. */
 const AMPLE_RATIO = 4
+/** Each step of a check needs a turn of the event loop, however busy that is. */
+const CONCURRENT_CHECKS = 32
+/** The rest of the time for which a check is trusted is left for the next. */
+const RENEWAL_SHARE = 0.8
 
 export class EarlyChecks {
+  /** For checks that must keep up with the compactions, even if that lengthens the loop's turns. */
+  readonly queues = new SerialQueues(CONCURRENT_CHECKS)
   readonly #tables: TableSet
   readonly #clock: Clock
   readonly #trustMs: number
-  /** The timers that restore the links, by table number. */
+  /** The timers of the tables without a link, by table number. */
   readonly #unlinked = new Map<number, Timer>()
   readonly #running = new Set<Promise<void>>()
+  #merge: Promise<void> | undefined
+  #lacksRoom = false
+  #busyMs = Number.NEGATIVE_INFINITY
   #isClosed = false
 
   constructor(tables: TableSet, clock: Clock, trustMs: number) {
@@ -28,16 +39,34 @@ export class EarlyChecks {
     this.#trustMs = trustMs
   }
 
-  /** Checks levels 0 and 1 if their merge is due or running. */
-  expectMerge(): void {
-    if (this.#running.size === 0 && !this.#isClosed) void this.expect(this.#tables.topLevels(LEVEL_0_TABLES_MAX))
+  /** Whether the disk was nearly full at the last merge of level 0. */
+  get lacksRoom(): boolean {
+    return this.#lacksRoom
   }
 
-  /** Never rejects. A table that is corrupt or cannot be read keeps its link. */
+  /**
+   * Call it at each write and each edit of the MANIFEST. Checks levels 0 to 2 if level 0 is due for its merge with
+   * `arriving` more tables. Never rejects.
+   */
+  expectMerge(arriving: number): Promise<void> | undefined {
+    const tables = this.#tables
+    this.#busyMs = this.#clock.nowMs()
+    if (this.#isClosed || tables.inLevel(0).length + arriving < LEVEL_0_TABLES_MAX) return undefined
+    this.#merge ??= this.#track(async () => {
+      const merged = [...tables.inLevel(0), ...tables.inLevel(1)]
+      this.#lacksRoom = await this.#lacksRoomFor(merged)
+      const inputs = this.#lacksRoom ? [...merged, ...tables.inLevel(2)] : []
+      await this.#check(inputs.filter(({ number }) => !this.#unlinked.has(number)))
+      this.#merge = undefined
+    })
+    return this.#merge
+  }
+
+  /** Never rejects. */
   expect(inputs: readonly LiveTable[]): Promise<void> {
-    const run: Promise<void> = this.#check(inputs).finally(() => this.#running.delete(run))
-    this.#running.add(run)
-    return run
+    return this.#track(async () => {
+      if (inputs.length > 0 && (await this.#lacksRoomFor(inputs))) await this.#check(inputs)
+    })
   }
 
   async close(): Promise<void> {
@@ -46,25 +75,41 @@ export class EarlyChecks {
     for (const timer of this.#unlinked.values()) timer.cancel()
   }
 
-  async #check(inputs: readonly LiveTable[]): Promise<void> {
-    const disk = inputs.length === 0 ? undefined : await diskSpaceOf(this.#tables.directory)
-    if (disk === undefined || disk.availableBytes >= AMPLE_RATIO * inputs.reduce((sum, { bytes }) => sum + bytes, 0))
-      return
-    for (const table of inputs) {
-      if (this.#isClosed) return
-      const options = { skipsFilter: true, stepBytes: URGENT_STEP_BYTES }
-      const defects = await checkTable(this.#tables.fileOf(table), table, options).catch(() => undefined)
-      if (defects?.length === 0) await this.#unlink(table)
-    }
+  #track(start: () => Promise<void>): Promise<void> {
+    const run: Promise<void> = start().finally(() => this.#running.delete(run))
+    this.#running.add(run)
+    return run
   }
 
-  async #unlink(table: LiveTable): Promise<void> {
-    const restore = (): void => {
-      this.#unlinked.delete(table.number)
-      void this.#tables.relink(table).then(() => this.expectMerge())
-    }
+  async #lacksRoomFor(inputs: readonly LiveTable[]): Promise<boolean> {
+    const disk = await diskSpaceOf(this.#tables.directory)
+    return disk !== undefined && disk.availableBytes < AMPLE_RATIO * inputs.reduce((sum, { bytes }) => sum + bytes, 0)
+  }
+
+  async #check(inputs: readonly LiveTable[]): Promise<void> {
+    await Promise.all(inputs.map((table) => this.queues.run(() => this.#checkTable(table))))
+  }
+
+  /** A table that is corrupt or cannot be read keeps its link, or regains it. */
+  async #checkTable(table: LiveTable): Promise<void> {
+    if (this.#isClosed) return
+    const options = { skipsFilter: true, stepBytes: URGENT_STEP_BYTES }
+    const defects = await checkTable(this.#tables.fileOf(table), table, options).catch(() => undefined)
     this.#unlinked.get(table.number)?.cancel()
-    this.#unlinked.set(table.number, this.#clock.after(this.#trustMs, restore))
+    if (defects?.length !== 0) return this.#relink(table)
+    const timer = this.#clock.after(RENEWAL_SHARE * this.#trustMs, () => this.#renew(table))
+    this.#unlinked.set(table.number, timer)
     await this.#tables.links.remove([table])
+  }
+
+  #renew(table: LiveTable): void {
+    const isBusy = this.#clock.nowMs() - this.#busyMs < this.#trustMs
+    if (isBusy && this.#lacksRoom) void this.#track(() => this.#check([table]))
+    else this.#relink(table)
+  }
+
+  /** Does not wait, because the table set links nothing while the engine opens. */
+  #relink(table: LiveTable): void {
+    if (this.#unlinked.delete(table.number)) void this.#tables.relink(table)
   }
 }

@@ -8,6 +8,9 @@
  * An iterator skips unreadable blocks, and the binding reports that only when the iterator ends. A scan therefore gives
  * it a limit, so that the read that fills the page also ends it. A reader that stops earlier aborts its iterator and
  * reads once more.
+ *
+ * The pages' tables are verified after the native iterator has been closed. An open one retains the inputs of every
+ * compaction, which can fill a small disk within the second that a check may wait.
  */
 import type { AbstractSnapshot } from 'abstract-level'
 import type { Iterator } from 'classic-level'
@@ -110,8 +113,7 @@ export class LevelReads {
   #iterate(range: EngineRange, options: IterateOptions, check: ReadCheck | undefined): EngineIterator {
     const stop = new StopSignal()
     const native = this.#openDetached(range, options, stop)
-    const position = new ScanPosition(range, options.reverse)
-    const iterator = new LevelIterator(native, stop, position, limitOf(options), check, this.#onClosed)
+    const iterator = new LevelIterator(native, stop, range, options, check, this.#onClosed)
     this.#iterators.add(iterator)
     return iterator
   }
@@ -202,7 +204,12 @@ class LevelIterator implements EngineIterator {
   readonly #range: EngineRange
   readonly #check: ReadCheck | undefined
   readonly #onClosed: (iterator: LevelIterator) => void
+  readonly #checksEachPage: boolean
+  /** The ranges of the pages whose tables have not been verified. */
+  readonly #unchecked: EngineRange[] = []
   #reading: Promise<EngineEntry[]> | undefined
+  /** Set once the native iterator is no longer needed. */
+  #released: Promise<void> | undefined
   /** The entries left until the native iterator's limit. */
   #remaining: number
   #isClosed = false
@@ -210,16 +217,17 @@ class LevelIterator implements EngineIterator {
   constructor(
     iterator: NativeIterator,
     stop: StopSignal,
-    position: ScanPosition,
-    limit: number,
+    range: EngineRange,
+    options: IterateOptions,
     check: ReadCheck | undefined,
     onClosed: (iterator: LevelIterator) => void,
   ) {
     this.#iterator = iterator
     this.#stop = stop
-    this.#position = position
-    this.#range = position.remaining
-    this.#remaining = limit
+    this.#position = new ScanPosition(range, options.reverse)
+    this.#range = range
+    this.#remaining = limitOf(options)
+    this.#checksEachPage = options.checksEachPage === true
     this.#check = check
     this.#onClosed = onClosed
   }
@@ -229,13 +237,26 @@ class LevelIterator implements EngineIterator {
     // Asking for more than the limit ends the iterator within this read, so `verify` needs no trip to the thread pool.
     const page = await this.#read(itemsMax < this.#remaining ? itemsMax : this.#remaining + 1)
     this.#remaining -= page.length
-    if (this.#check !== undefined) await this.#check([this.#position.advance(page)])
+    this.#unchecked.push(this.#position.advance(page))
+    if (page.length === 0) await this.#finish()
+    else if (this.#checksEachPage) await this.#checkPages()
     return page
+  }
+
+  async #finish(): Promise<void> {
+    await Promise.all([this.#release(), this.#checkPages()])
+  }
+
+  /** After a failure the pages remain, so that a later call fails too. */
+  async #checkPages(): Promise<void> {
+    if (this.#unchecked.length > 0) await this.#check?.(this.#unchecked)
+    this.#unchecked.length = 0
   }
 
   async #read(itemsMax: number): Promise<EngineEntry[]> {
     assert(this.#reading === undefined, 'an iterator has one read at a time')
     if (this.#isClosed) throw new DataStoreError('CLOSED', 'the iterator is closed')
+    if (this.#released !== undefined) return []
     try {
       this.#reading = (this.#iterator as unknown as IteratorHooks)._nextv(itemsMax)
       return await this.#reading
@@ -257,12 +278,18 @@ class LevelIterator implements EngineIterator {
   async verify(): Promise<void> {
     this.#stop.abort()
     await this.#read(1)
+    await this.#finish()
   }
 
   async close(): Promise<void> {
     this.#isClosed = true
     if (this.#reading !== undefined) await Promise.allSettled([this.#reading])
     this.#onClosed(this)
-    await this.#iterator.close()
+    await this.#release()
+  }
+
+  #release(): Promise<void> {
+    this.#released ??= this.#iterator.close()
+    return this.#released
   }
 }

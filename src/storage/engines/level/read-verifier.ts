@@ -27,7 +27,6 @@ import { DataStoreError } from '../../data-store.ts'
 import type { EngineKey, EngineRange } from '../../kv-store.ts'
 import { engineError } from '../engine-error.ts'
 import { SerialQueues } from '../serial-queues.ts'
-import { LEVEL_0_TABLES_MAX } from './compaction-space.ts'
 import { EarlyChecks } from './early-checks.ts'
 import { type LiveTable, nameOf } from './manifest.ts'
 import { OpenTables } from './open-tables.ts'
@@ -122,7 +121,7 @@ export class ReadVerifier {
       truncated: events.truncated,
       compacted: (tables) => this.#checkInputs(tables),
       changed: (numbers, manifest) => {
-        if (numbers.size > 0) this.#early.expectMerge()
+        if (numbers.size > 0) void this.#early.expectMerge(0)
         events.changed(numbers, manifest)
       },
     })
@@ -132,7 +131,7 @@ export class ReadVerifier {
   /** Runs `open` for the closed engine, which adds its log to level 0 and may merge that at once. */
   follow(open: () => Promise<void>): Promise<void> {
     return this.tables.follow(async () => {
-      await this.#early.expect(this.tables.topLevels(LEVEL_0_TABLES_MAX - 1))
+      await this.#early.expectMerge(1)
       await open()
     })
   }
@@ -179,6 +178,12 @@ export class ReadVerifier {
   async inputsChecked(): Promise<void> {
     await this.tables.catchUp()?.catch(() => {})
     for (const { checked } of [...this.#compactions]) await checked
+  }
+
+  /** Call it before each write, which may add a table to level 0. It never rejects. */
+  async admitWrite(): Promise<void> {
+    await this.inputsChecked()
+    await this.#early.expectMerge(1)
   }
 
   /** The engine must be closed. Only the links of corrupt inputs remain, for the next start. */
@@ -332,10 +337,11 @@ export class ReadVerifier {
   #checkInputs(inputs: readonly LiveTable[]): void {
     const keys = inputs.flatMap(({ firstKey, lastKey }) => [firstKey, lastKey]).sort(Buffer.compare)
     const range = rangeBetween(keys[0], keys.at(-1) as Uint8Array)
+    const queues = this.#early.lacksRoom ? this.#early.queues : this.#inputChecks
     const checks = inputs.map(async (table) => {
       this.forget(table)
       try {
-        await this.#inputChecks.run(() => this.#checkInput(table, range))
+        await queues.run(() => this.#checkInput(table, range))
       } catch (error) {
         // The output cannot be trusted. The link remains for the next start.
         this.#failure ??= engineError(error, 'verify a compaction')

@@ -29,20 +29,13 @@ export class TableLinks {
    */
   async add(tables: readonly LiveTable[]): Promise<boolean> {
     if (tables.length > 0) await fs.mkdir(this.#directory).catch(exists)
-    let hasAll = true
-    for (const table of tables) {
-      const linked = fs.link(path.join(this.#engine, nameOf(table)), this.fileOf(table))
-      if (!(await linked.then(() => true, exists))) hasAll = false
-    }
-    return hasAll
+    const link = (table: LiveTable) => fs.link(path.join(this.#engine, nameOf(table)), this.fileOf(table))
+    return (await Promise.all(tables.map((table) => link(table).then(() => true, exists)))).every(Boolean)
   }
 
+  /** The next start removes a leftover link. */
   async remove(tables: readonly LiveTable[]): Promise<void> {
-    for (const table of tables) {
-      await fs.unlink(this.fileOf(table)).catch(() => {
-        // The next start removes a leftover link.
-      })
-    }
+    await Promise.allSettled(tables.map((table) => fs.unlink(this.fileOf(table))))
   }
 
   /** Returns the linked tables that the engine has deleted. Their key ranges are no longer known. */

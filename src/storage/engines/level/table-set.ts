@@ -113,10 +113,8 @@ export class TableSet {
     await this.#reads.run(() => this.links.add(this.#live.has(table.number) && !this.#isAbandoned ? [table] : []))
   }
 
-  /** The tables of levels 0 and 1, if level 0 has at least `count`. */
-  topLevels(count: number): LiveTable[] {
-    const [first = [], second = []] = this.#levels
-    return first.length < count ? [] : [...first, ...second]
+  inLevel(level: number): readonly LiveTable[] {
+    return this.#levels[level] as LiveTable[]
   }
 
   /** Calls `visit` for each table that may have keys in the span. */

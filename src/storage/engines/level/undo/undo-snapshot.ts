@@ -86,9 +86,10 @@ class UndoIterator implements EngineIterator {
     const position = this.#position
     const empty = position.skip(this.#emptyRanges)
     const deleted = position.skip(deletedRanges)
-    if (empty !== undefined || deleted !== undefined) await this.#endLive()
+    const isAtEnd = position.remaining.start >= position.remaining.end
+    if (empty !== undefined || deleted !== undefined || isAtEnd) await this.#endLive()
     if (deleted !== undefined) return { entries: [], range: deleted }
-    if (position.remaining.start >= position.remaining.end) return undefined
+    if (isAtEnd) return undefined
     this.#live ??= openLive(position.remaining)
     const entries = await this.#live.next(itemsMax)
     return { entries, range: position.advance(entries) }
