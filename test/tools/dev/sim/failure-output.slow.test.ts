@@ -7,10 +7,9 @@ import { MUTANTS, WorkingCopy } from '../../../../tools/dev/mutants/index.ts'
 import { ROOT } from '../../../support/places.ts'
 
 const PLANTED = 'any revision satisfies a condition'
-/** The trace of this seed's counterexample contains an acknowledged write. */
-const SEED = '1'
+const SEEDS_MAX = 20
 /** A longer run also breaks transactions, whose checker reports first. */
-const WORDS = ['--seed', SEED, '--ticks', '60', '--faults', 'none']
+const OPTIONS = ['--ticks', '60', '--faults', 'none']
 
 interface Run {
   readonly status: number | null
@@ -26,6 +25,25 @@ function run(directory: string, words: readonly string[]): Run {
   return { status, stdout, stderr }
 }
 
+/** Returns the first seed that fails on one key, with an acknowledged write in its trace. Any change shifts the seeds. */
+function failureOfKey(directory: string): Run & { readonly seed: string; readonly key: string } {
+  const failures: string[] = []
+  for (let seed = 1; seed <= SEEDS_MAX; seed++) {
+    const result = run(directory, ['--seed', String(seed), ...OPTIONS])
+    const [, key] =
+      /^key "(\S+)" is not linearizable: \d+ of its \d+ operations have no order/m.exec(result.stderr) ?? []
+    const isWrite = (line: string) => ['put', 'delete'].some((write) => line.includes(`${write} ${key}`))
+    if (key !== undefined && traceOf(result.stderr).some((line) => isWrite(line) && line.includes('done')))
+      return { ...result, seed: String(seed), key }
+    failures.push(result.stderr)
+  }
+  return assert.fail(failures.join('\n'))
+}
+
+function traceOf(output: string): string[] {
+  return output.split('\n').filter((line) => /^ +\d+\.\d{3} ms {2}/.test(line))
+}
+
 test('a failing seed prints seed, commit, what is wrong, the shortest trace and the command that replays it', async () => {
   const mutant = MUTANTS.find(({ id }) => id === PLANTED)
   assert(mutant !== undefined)
@@ -33,38 +51,30 @@ test('a failing seed prints seed, commit, what is wrong, the shortest trace and 
   try {
     await workshop.with(mutant, async () => {
       const compiled = `${workshop.directory}/dist`
-      const { status, stdout, stderr } = run(compiled, WORDS)
+      const { status, stdout, stderr, seed, key } = failureOfKey(compiled)
       assert.equal(status, 1, stdout + stderr)
-      assert.match(stderr, new RegExp(`^FAILURE of seed ${SEED} at \\d+\\.\\d+ virtual ms, commit \\S+$`, 'm'))
-      const [, key] = /^key "(\S+)" is not linearizable: \d+ of its \d+ operations have no order/m.exec(stderr) ?? []
-      assert(key !== undefined, stderr)
+      assert.match(stderr, new RegExp(`^FAILURE of seed ${seed} at \\d+\\.\\d+ virtual ms, commit \\S+$`, 'm'))
       // The trace: of the time and the key of the counterexample, and nothing else.
       const heading = /^from [\d.]+ to [\d.]+ ms, without those about others than group (\d+) and key (\S+):$/m.exec(
         stderr,
       )
       assert.equal(heading?.[2], key)
-      const trace = stderr.split('\n').filter((line) => /^ +\d+\.\d{3} ms {2}/.test(line))
-      assert(trace.length > 0 && trace.length <= 60, `${trace.length} lines`)
-      assert(
-        trace.some(
-          (line) => ['put', 'delete'].some((write) => line.includes(`${write} ${key}`)) && line.includes('done'),
-        ),
-        trace.join('\n'),
-      )
+      const trace = traceOf(stderr)
+      assert(trace.length <= 60, `${trace.length} lines`)
       for (const line of trace) {
         const [, group] = /: group (\d+) /.exec(line) ?? []
         assert(group === undefined || group === heading?.[1], line)
       }
       const replay = /^replay: npm run sim -- (.+)$/m.exec(stderr)?.[1]
-      assert.equal(replay, WORDS.join(' '))
+      assert.equal(replay, ['--seed', seed, ...OPTIONS].join(' '))
       const again = run(compiled, replay?.split(' ') ?? [])
       assert.equal(again.stderr, stderr, 'the replay is another run')
 
       // Among many seeds the same is printed.
-      const first = run(compiled, ['--from', SEED, '--count', '2', '--jobs', '1', '--first', ...WORDS.slice(2)])
+      const first = run(compiled, ['--from', seed, '--count', '2', '--jobs', '1', '--first', ...OPTIONS])
       assert.match(first.stdout, /^1 seeds, .* 1 failed$/m)
       assert(first.stderr.includes(stderr.trim()), first.stderr)
-      assert.match(first.stdout, new RegExp(`^failed seeds: ${SEED}$`, 'm'))
+      assert.match(first.stdout, new RegExp(`^failed seeds: ${seed}$`, 'm'))
     })
   } finally {
     workshop.close()
