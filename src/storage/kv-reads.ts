@@ -104,6 +104,17 @@ export async function readAll(
   }
 }
 
+/** Returns the first entries, and closes the iterator. */
+export async function firstPage(iterator: EngineIterator, itemsMax: number): Promise<EngineEntry[]> {
+  try {
+    const page = await iterator.next(itemsMax)
+    if (page.length > 0) await iterator.verify()
+    return page
+  } finally {
+    await iterator.close()
+  }
+}
+
 /** A short first slice wastes little if the values turn out to be large. */
 const FIRST_SLICE_KEYS = 10
 

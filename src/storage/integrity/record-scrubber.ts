@@ -2,8 +2,10 @@
  * A scrubber that reads all records through the engine and verifies their checksums. It cannot detect corruption that
  * hides a key. It serves the memory engine and RocksDB, which verifies its own files.
  */
+
 import type { Clock, Timer } from '../../base/index.ts'
 import { DataStoreError, type ScrubStats } from '../data-store.ts'
+import { firstPage } from '../kv-reads.ts'
 import type { EngineKey, KvStore } from '../kv-store.ts'
 import { DATA_RANGE, userPart } from '../layout.ts'
 import { verifyChecksum } from './envelope.ts'
@@ -83,9 +85,8 @@ export class RecordScrubber implements Scrubber {
 
   async #scrubPage(hooks: ScrubberHooks): Promise<number> {
     const range = { start: this.#next, end: DATA_RANGE.end }
-    const options = { reverse: false, keysOnly: false, pageBytes: PAGE_BYTES, checksEachPage: true }
-    const iterator = this.#kv().iterate(range, options)
-    const entries = await iterator.next(PAGE_ITEMS).finally(() => iterator.close())
+    const iterator = this.#kv().iterate(range, { reverse: false, keysOnly: false, pageBytes: PAGE_BYTES })
+    const entries = await firstPage(iterator, PAGE_ITEMS)
     let bytes = 0
     for (const [key, value] of entries) {
       bytes += key.length + value.length

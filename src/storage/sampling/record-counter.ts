@@ -116,24 +116,27 @@ export class RecordCounter {
   async #walk(position: Position, end: DataKey | undefined, itemsMax = Number.POSITIVE_INFINITY): Promise<boolean> {
     const rest = engineRange({ start: position.next, end })
     const iterator = this.#kv.iterate(rest, { reverse: false, keysOnly: false, pageBytes: SCAN_BYTES_MAX })
+    let { next } = position
     let items = 0
     let bytes = 0
+    let isAtEnd = false
     try {
-      while (items < itemsMax && bytes < SCAN_BYTES_MAX) {
+      while (!isAtEnd && items < itemsMax && bytes < SCAN_BYTES_MAX) {
         const entries = await iterator.next(Math.min(STEP_ITEMS, itemsMax - items))
         const last = entries.at(-1)
-        if (last === undefined) return true
         for (const [key, value] of entries) bytes += key.length + value.length
         items += entries.length
-        // The key after this one.
-        position.next = `${dataKeyOf(last[0])}\0`
+        if (last === undefined) isAtEnd = true
+        else next = `${dataKeyOf(last[0])}\0`
       }
-      return false
+      if (!isAtEnd) await iterator.verify()
     } finally {
-      position.keys += items
-      position.bytes += bytes
       await iterator.close()
     }
+    position.next = next
+    position.keys += items
+    position.bytes += bytes
+    return isAtEnd
   }
 }
 

@@ -3,9 +3,11 @@
  * index, and `ExpiryIndex` checks each entry against its record, so safety depends neither on the time nor on which
  * replica owns the key.
  */
+
 import { type Clock, fnv1a, type Timer } from '../../base/index.ts'
 import { EXPIRY_INDEX } from '../data-keys.ts'
 import { type DataKey, DataStoreError } from '../data-store.ts'
+import { firstPage } from '../kv-reads.ts'
 import type { KvStore } from '../kv-store.ts'
 import { dataKeyOf, engineRange } from '../layout.ts'
 import type { ExpiryIndex } from './expiry-index.ts'
@@ -110,7 +112,7 @@ export class ExpiryPruner {
     let stale = 0
     for (let { start } = EXPIRY_INDEX; !this.#stopped; ) {
       const iterator = kv.iterate(engineRange({ start, end: EXPIRY_INDEX.end }), PAGE)
-      const page = (await iterator.next(PAGE_ENTRIES).finally(() => iterator.close())).map(([key]) => dataKeyOf(key))
+      const page = (await firstPage(iterator, PAGE_ENTRIES)).map(([key]) => dataKeyOf(key))
       if (page.length === 0) break
       const probes = page.length < PAGE_ENTRIES || this.#isHurried ? [] : page.filter(isProbe)
       this.#seen += page.length

@@ -20,6 +20,7 @@ import {
   UNKNOWN_GROUP,
 } from '../../../src/storage/index.ts'
 import { DATA_RANGE } from '../../../src/storage/layout.ts'
+import { RecordCounter } from '../../../src/storage/sampling/record-counter.ts'
 import { poll } from '../../../tools/dev/cluster/poll.ts'
 import { bytes, text } from '../../support/bytes.ts'
 import { testClock } from '../../support/clocks/real-clock.ts'
@@ -209,7 +210,7 @@ function fillDisk(t: TestContext): void {
 
 test('on a nearly full disk, a write that can start a merge waits until levels 0 to 2 have no links', async (t) => {
   // LevelDB puts these tables in levels 2, 1, 0, 0 and 0.
-  const { engine, directory } = await running(t, 'none', ['a', 'b', 'c', 'd', 'e'])
+  const { engine, directory, age } = await running(t, 'none', ['a', 'b', 'c', 'd', 'e'])
   const countLinks = async (): Promise<number> => {
     let count = -1
     await engine.exclusively(async () => {
@@ -219,7 +220,18 @@ test('on a nearly full disk, a write that can start a merge waits until levels 0
   }
   assert.equal(await countLinks(), 5)
   fillDisk(t)
+  age()
   assert.equal(await countLinks(), 0)
+})
+
+test('a count that is taken in steps does not pass a hidden key', async (t) => {
+  const { engine, directory, age } = await running(t, 'none')
+  hideKey(directory)
+  age()
+  const counter = new RecordCounter(engine)
+  // 1,500 records cover the key, but end before the range does.
+  const mark = { version: 1, sequence: 1, writtenBytes: 0, deletedBytes: 0, unflushedBytes: 0 }
+  for (let i = 0; i < 2; i++) await assert.rejects(counter.advance(ALL, 1_500, mark), isDamaged)
 })
 
 test('a scan retains no tables of the engine while they are checked', async (t) => {

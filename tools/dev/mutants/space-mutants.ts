@@ -148,8 +148,8 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
     id: 'renew an iterator without verifying it',
     area: 'data store',
     file: 'src/storage/kv-reads.ts',
-    before: 'await iterator.verify()',
-    after: '',
+    before: 'await iterator.verify()\n  return pages',
+    after: 'return pages',
     breaks: 'an export never omits unreadable records',
   },
   {

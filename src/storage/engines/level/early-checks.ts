@@ -18,6 +18,8 @@ const AMPLE_RATIO = 4
 const CONCURRENT_CHECKS = 32
 /** The rest of the time for which a check is trusted is left for the next. */
 const RENEWAL_SHARE = 0.8
+/** How long a measurement of the disk is reused, unless the tables change. */
+const MEASUREMENT_MS = 1_000
 
 export class EarlyChecks {
   /** For checks that must keep up with the compactions, even if that lengthens the loop's turns. */
@@ -25,37 +27,45 @@ export class EarlyChecks {
   readonly #tables: TableSet
   readonly #clock: Clock
   readonly #trustMs: number
+  readonly #onDefect: (table: LiveTable) => void
   /** The timers of the tables without a link, by table number. */
   readonly #unlinked = new Map<number, Timer>()
   readonly #running = new Set<Promise<void>>()
   #merge: Promise<void> | undefined
+  /** The input of the last merge that was due. */
+  #mergeBytes = 0
   #lacksRoom = false
+  #measuredMs = Number.NEGATIVE_INFINITY
   #busyMs = Number.NEGATIVE_INFINITY
   #isClosed = false
 
-  constructor(tables: TableSet, clock: Clock, trustMs: number) {
+  constructor(tables: TableSet, clock: Clock, trustMs: number, onDefect: (table: LiveTable) => void) {
     this.#tables = tables
     this.#clock = clock
     this.#trustMs = trustMs
+    this.#onDefect = onDefect
   }
 
-  /** Whether the disk was nearly full at the last merge of level 0. */
+  /** Whether the disk was nearly full when last measured. */
   get lacksRoom(): boolean {
     return this.#lacksRoom
   }
 
-  /**
-   * Call it at each write and each edit of the MANIFEST. Checks levels 0 to 2 if level 0 is due for its merge with
-   * `arriving` more tables. Never rejects.
-   */
+  /** Call it at each edit of the MANIFEST. */
+  onTablesChanged(): void {
+    this.#measuredMs = Number.NEGATIVE_INFINITY
+    void this.expectMerge(0)
+  }
+
+  /** Checks levels 0 to 2 if level 0 is due for its merge with `arriving` more tables. Never rejects. */
   expectMerge(arriving: number): Promise<void> | undefined {
     const tables = this.#tables
     this.#busyMs = this.#clock.nowMs()
     if (this.#isClosed || tables.inLevel(0).length + arriving < LEVEL_0_TABLES_MAX) return undefined
     this.#merge ??= this.#track(async () => {
       const merged = [...tables.inLevel(0), ...tables.inLevel(1)]
-      this.#lacksRoom = await this.#lacksRoomFor(merged)
-      const inputs = this.#lacksRoom ? [...merged, ...tables.inLevel(2)] : []
+      this.#mergeBytes = bytesOf(merged)
+      const inputs = (await this.#lacksRoomToMerge()) ? [...merged, ...tables.inLevel(2)] : []
       await this.#check(inputs.filter(({ number }) => !this.#unlinked.has(number)))
       this.#merge = undefined
     })
@@ -65,7 +75,7 @@ export class EarlyChecks {
   /** Never rejects. */
   expect(inputs: readonly LiveTable[]): Promise<void> {
     return this.#track(async () => {
-      if (inputs.length > 0 && (await this.#lacksRoomFor(inputs))) await this.#check(inputs)
+      if (inputs.length > 0 && (await this.#lacksRoomFor(bytesOf(inputs)))) await this.#check(inputs)
     })
   }
 
@@ -81,9 +91,16 @@ export class EarlyChecks {
     return run
   }
 
-  async #lacksRoomFor(inputs: readonly LiveTable[]): Promise<boolean> {
+  async #lacksRoomToMerge(): Promise<boolean> {
+    if (this.#clock.nowMs() - this.#measuredMs < MEASUREMENT_MS) return this.#lacksRoom
+    this.#lacksRoom = await this.#lacksRoomFor(this.#mergeBytes)
+    this.#measuredMs = this.#clock.nowMs()
+    return this.#lacksRoom
+  }
+
+  async #lacksRoomFor(inputBytes: number): Promise<boolean> {
     const disk = await diskSpaceOf(this.#tables.directory)
-    return disk !== undefined && disk.availableBytes < AMPLE_RATIO * inputs.reduce((sum, { bytes }) => sum + bytes, 0)
+    return disk !== undefined && disk.availableBytes < AMPLE_RATIO * inputBytes
   }
 
   async #check(inputs: readonly LiveTable[]): Promise<void> {
@@ -96,15 +113,16 @@ export class EarlyChecks {
     const options = { skipsFilter: true, stepBytes: URGENT_STEP_BYTES }
     const defects = await checkTable(this.#tables.fileOf(table), table, options).catch(() => undefined)
     this.#unlinked.get(table.number)?.cancel()
+    if (defects?.length && this.#tables.live.has(table.number)) this.#onDefect(table)
     if (defects?.length !== 0) return this.#relink(table)
-    const timer = this.#clock.after(RENEWAL_SHARE * this.#trustMs, () => this.#renew(table))
+    const timer = this.#clock.after(RENEWAL_SHARE * this.#trustMs, () => this.#track(() => this.#renew(table)))
     this.#unlinked.set(table.number, timer)
     await this.#tables.links.remove([table])
   }
 
-  #renew(table: LiveTable): void {
+  async #renew(table: LiveTable): Promise<void> {
     const isBusy = this.#clock.nowMs() - this.#busyMs < this.#trustMs
-    if (isBusy && this.#lacksRoom) void this.#track(() => this.#check([table]))
+    if (isBusy && this.#lacksRoom && (await this.#lacksRoomToMerge())) await this.#check([table])
     else this.#relink(table)
   }
 
@@ -112,4 +130,8 @@ export class EarlyChecks {
   #relink(table: LiveTable): void {
     if (this.#unlinked.delete(table.number)) void this.#tables.relink(table)
   }
+}
+
+function bytesOf(tables: readonly LiveTable[]): number {
+  return tables.reduce((sum, { bytes }) => sum + bytes, 0)
 }

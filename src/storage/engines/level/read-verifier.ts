@@ -121,11 +121,11 @@ export class ReadVerifier {
       truncated: events.truncated,
       compacted: (tables) => this.#checkInputs(tables),
       changed: (numbers, manifest) => {
-        if (numbers.size > 0) void this.#early.expectMerge(0)
+        if (numbers.size > 0) this.#early.onTablesChanged()
         events.changed(numbers, manifest)
       },
     })
-    this.#early = new EarlyChecks(this.tables, clock, TRUST_MS)
+    this.#early = new EarlyChecks(this.tables, clock, TRUST_MS, events.suspect)
   }
 
   /** Runs `open` for the closed engine, which adds its log to level 0 and may merge that at once. */

@@ -6,11 +6,13 @@ import path from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { ClassicLevel } from 'classic-level'
 import { crc32c } from '../../../../src/storage/engines/level/crc32c.ts'
+import { EarlyChecks } from '../../../../src/storage/engines/level/early-checks.ts'
 import { Manifest, nameOf } from '../../../../src/storage/engines/level/manifest.ts'
 import { ReadVerifier, TRUST_MS } from '../../../../src/storage/engines/level/read-verifier.ts'
 import { checkTable } from '../../../../src/storage/engines/level/table-check.ts'
 import { filterHash, mayContain } from '../../../../src/storage/engines/level/table-filter.ts'
 import type { TableIndex } from '../../../../src/storage/engines/level/table-index.ts'
+import { TableSet } from '../../../../src/storage/engines/level/table-set.ts'
 import { testClock } from '../../../support/clocks/real-clock.ts'
 import { fileHandlePrototype, flipBit } from '../../../support/storage/compression.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
@@ -137,6 +139,36 @@ test('a table that was checked early regains its link if it is not compacted', a
   for (const run of timers) run()
   await verifier.tables.refresh()
   assert.equal(existsSync(verifier.tables.links.fileOf(table)), true)
+})
+
+test('an early check is renewed while the engine is busy and the disk stays nearly full', async (t) => {
+  const { directory, table } = await writeTable()
+  const { statfs } = fs
+  let isFull = true
+  t.mock.method(fs, 'statfs', async (folder: string) => ({ ...(await statfs(folder)), ...(isFull && { bavail: 1 }) }))
+  syncBuiltinESMExports()
+  t.after(() => {
+    t.mock.restoreAll()
+    syncBuiltinESMExports()
+  })
+  const tables = new TableSet(directory, { changed: () => {}, compacted: () => {}, truncated: () => {} })
+  await tables.refresh()
+  t.mock.method(tables, 'inLevel', (level: number) => (level === 0 ? [table] : []))
+  let nowMs = 0
+  const timers: (() => unknown)[] = []
+  const after = (_delayMs: number, run: () => void) => ({ cancel: () => {}, at: timers.push(run) })
+  const checks = new EarlyChecks(tables, { ...testClock, nowMs: () => nowMs, after }, TRUST_MS, () => {})
+  const isLinkedAfterRenewal = async (): Promise<boolean> => {
+    nowMs += TRUST_MS
+    checks.onTablesChanged()
+    await (timers.pop() ?? assert.fail('no timer'))()
+    await tables.refresh()
+    return existsSync(tables.links.fileOf(table))
+  }
+  await checks.expectMerge(3)
+  assert.equal(await isLinkedAfterRenewal(), false)
+  isFull = false
+  assert.equal(await isLinkedAfterRenewal(), true)
 })
 
 test('a read meets the tables that a compaction has just replaced, without a watcher', async (t) => {

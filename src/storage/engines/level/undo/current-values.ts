@@ -1,4 +1,5 @@
 /** Reads the values that a batch will overwrite, in bounded memory, although their sizes are unknown. */
+import { firstPage } from '../../../kv-reads.ts'
 import type { EngineEntry, EngineKey, EngineRange, KvStore } from '../../../kv-store.ts'
 import { diskClockMs } from './save-cost.ts'
 
@@ -28,7 +29,7 @@ export async function* currentValues(
   const mayScan = !first.includes(undefined)
   let next = GET_KEYS
   for (let items = GET_KEYS; mayScan && keys.length - next > GET_KEYS; items = Math.min(SCAN_KEYS_MAX, 8 * items)) {
-    const page = await firstPage(engine, { start: keys[next] as EngineKey, end }, Math.min(items, keys.length - next))
+    const page = await readPage(engine, { start: keys[next] as EngineKey, end }, Math.min(items, keys.length - next))
     const found = new Map(page)
     const last = page.at(-1)?.[0] ?? end
     const values: (Uint8Array | undefined)[] = []
@@ -59,23 +60,11 @@ function adaptiveGet(engine: LiveEngine): LiveEngine['getMany'] {
 
 /** Returns the widest part of `within` around `key` in which the engine has no entry. */
 export async function gapAround(engine: LiveEngine, key: EngineKey, within: EngineRange): Promise<EngineRange> {
-  const [above] = await firstPage(engine, { start: key, end: within.end }, 1)
-  const [below] = await firstPage(engine, { start: within.start, end: key }, 1, true)
+  const [above] = await readPage(engine, { start: key, end: within.end }, 1)
+  const [below] = await readPage(engine, { start: within.start, end: key }, 1, true)
   return { start: below === undefined ? within.start : `${below[0]}\0`, end: above?.[0] ?? within.end }
 }
 
-async function firstPage(
-  engine: LiveEngine,
-  range: EngineRange,
-  items: number,
-  reverse = false,
-): Promise<EngineEntry[]> {
-  const iterator = engine.iterate(range, { reverse, keysOnly: false, pageBytes: PAGE_BYTES })
-  try {
-    const page = await iterator.next(items)
-    await iterator.verify()
-    return page
-  } finally {
-    await iterator.close()
-  }
+function readPage(engine: LiveEngine, range: EngineRange, items: number, reverse = false): Promise<EngineEntry[]> {
+  return firstPage(engine.iterate(range, { reverse, keysOnly: false, pageBytes: PAGE_BYTES }), items)
 }
