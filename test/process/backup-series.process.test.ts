@@ -146,10 +146,14 @@ function formatOf({ backup }: Saved): number {
   return (JSON.parse(readFileSync(path.join(backup, 'manifest.json'), 'utf8')) as { format: number }).format
 }
 
-async function clear(cluster: ProcessCluster): Promise<void> {
-  const keys = Object.keys(await contentsOf(cluster))
-  while (keys.length > 0) {
-    const body = JSON.stringify({ ops: keys.splice(0, 500).map((key) => ({ op: 'delete', key })) })
+async function changeAll(cluster: ProcessCluster, op: 'put' | 'delete'): Promise<void> {
+  const ops = Object.entries(await contentsOf(cluster)).map(([key, value]) => ({
+    op,
+    key,
+    ...(op === 'put' && { value }),
+  }))
+  while (ops.length > 0) {
+    const body = JSON.stringify({ ops: ops.splice(0, 500) })
     assert.equal((await cluster.http('s1', { method: 'POST', path: '/batch', body })).status, 200)
   }
 }
@@ -175,7 +179,7 @@ test('a resumed incremental backup restores after its base was deleted', async (
   // Keys with a TTL differ after a second.
   assert.ok(saved.changes !== undefined && saved.changes >= 5 && saved.changes <= 5 + KEYS / 50, `${saved.changes}`)
 
-  await clear(fresh)
+  await changeAll(fresh, 'delete')
   await killed(fresh, () => filesIn(saved.backup).includes('manifest.json.progress'), 'restore', backups)
   const { keys, lost, different } = JSON.parse(
     (await succeeded(fresh, 'restore', backups, '--resume')).stdout,
@@ -203,7 +207,8 @@ test('a corrupt, missing or mostly outdated base causes a full backup', async ()
   const afterLoss = await incremental(old, backups)
   assert.match(afterLoss.warnings, /warning: .*hard link/)
   assert.equal(formatOf(afterLoss), 1)
-  // The other cluster has other revisions.
+  assert.equal(formatOf(await incremental(fresh, backups)), 1, "another cluster's backup is no base")
+  await changeAll(fresh, 'put')
   const outdated = await incremental(fresh, backups)
   assert.equal(outdated.changes, outdated.keys)
   assert.equal(formatOf(await incremental(fresh, backups)), 1)
