@@ -296,7 +296,8 @@ test('reads and writes wait for the check of a compaction', async (t) => {
 test('an engine whose state record was corrupt when it was compacted is set aside at the next start', async (t) => {
   const { store, engine, directory, watchLosses } = await running(t, 'none')
   const { file, offset, content } = blockWith(directory, valueFor(0, 'new'))
-  flipBit(file, offset + content.indexOf('new'))
+  // The block's checksum. As with a hidden record, the compaction's output then has no trace of the corruption.
+  flipBit(file, offset + content.length + 1)
   const isLost = watchLosses()
   await engine.compact(DATA_RANGE)
   await poll('the loss is reported', 30_000, () => isLost(HIT))
@@ -332,8 +333,10 @@ test('a tombstone that corruption has moved beyond its table deletes no key unno
 test('a Raft snapshot fails if a table becomes corrupt during its export', async (t) => {
   const { store, directory, age } = await running(t, 'none')
   let chunks = 0
+  await exportAll(store, () => chunks++)
+  // At the last chunk, because a worker, unlike this thread, does not verify what it reads.
   const corrupt = (): void => {
-    if (chunks++ === 0) hideKey(directory)
+    if (--chunks === 0) hideKey(directory)
     age()
   }
   await assert.rejects(exportAll(store, corrupt), isDamaged)
