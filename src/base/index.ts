@@ -84,7 +84,7 @@ export {
 } from './metadata-rows.ts'
 export { isCount } from './numbers.ts'
 export { errorMessage, inThisRealm, isBytes, isDate, isError, isPromise } from './realms.ts'
-export { isUnsupportedRelease, OLDEST_RELEASE, RELEASE } from './release.ts'
+export { BUNDLED_RELEASE, isUnsupportedRelease, OLDEST_RELEASE, RELEASE } from './release.ts'
 export { revisionFloor } from './revision-floor.ts'
 export { RPC_KIND, type RpcKind, type RpcRecorder } from './rpc-recorder.ts'
 export { SeededRandom } from './seeded-random.ts'

@@ -46,7 +46,10 @@ test('a large import and its restore are pre-split and scattered, and a wait may
   await source.flotilla('s1', 'backup', folder, '--format', 'binary')
 
   const { cluster, url, flotilla } = await startCluster(t, { stores: 4, shards: 1 })
-  assert.equal(JSON.parse(await flotilla('s1', 'restore', folder)).keys, keys.length)
+  const restored = await run(['-e', url('s1'), 'restore', folder])
+  assertExit(restored, 0)
+  assert.match(restored.stderr, /^warning: .* which is not this cluster\n$/)
+  assert.equal(JSON.parse(restored.stdout).keys, keys.length)
   const shards = await cluster.dataShards()
   assert.equal(new Set(shards.map(({ leader }) => leader)).size, 2)
   assert.equal(new Set(shards.flatMap(({ replicas }) => replicas.map(({ store }) => store))).size, 4)

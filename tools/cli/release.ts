@@ -2,23 +2,23 @@
  * Rejects gateways of a release that this program does not support. Short commands ask for the release only after a
  * failure, which saves them a round trip.
  */
+import { BUNDLED_RELEASE, isUnsupportedRelease, OLDEST_RELEASE } from '../../src/base/index.ts'
 import { CliError, EXIT } from './cli-error.ts'
 import { printable } from './printable.ts'
 import type { Session } from './session.ts'
 
-const UNSUPPORTED = /^0\.[1-6]\./
 const DIAGNOSIS_MS = 2_000
 
 /** `release` completes "runs ...". */
 export function unsupportedGateway({ endpoints }: Session, release = 'an earlier one'): CliError {
-  const message = `the gateway at ${endpoints.join(',')} must run release 0.7.0 or later, but runs ${printable(release)}`
+  const message = `the gateway at ${endpoints.join(',')} must run release ${OLDEST_RELEASE} or later, but runs ${printable(release)}`
   const hint = 'upgrade the cluster, and use the flotilla command of its own release until then'
   return new CliError(EXIT.failed, 'NOT_READY', message, [], hint, 'upgrade-required')
 }
 
 export async function requireSupportedGateway(session: Session, untilMs?: number): Promise<void> {
   const { version } = (await session.getJson<{ readonly version: string }>('/version', untilMs)).document
-  if (UNSUPPORTED.test(version)) throw unsupportedGateway(session, version)
+  if (version !== BUNDLED_RELEASE && isUnsupportedRelease(version)) throw unsupportedGateway(session, version)
 }
 
 /** Returns the error to report. An unsupported gateway lacks routes, or omits fields of its responses. */

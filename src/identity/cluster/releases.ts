@@ -1,5 +1,5 @@
 /**
- * Keeps a store apart from *outdated* stores, whose release is older than `OLDEST_PEER_RELEASE`. They cannot apply all
+ * Keeps a store apart from *outdated* stores, whose release is older than `OLDEST_RELEASE`. They cannot apply all
  * of its commands.
  *
  * - Before a directory first runs this release, `refuseOutdatedStores` asks the running stores for theirs. Later starts
@@ -10,7 +10,14 @@
  * full stop. The beacons of 0.7.0 lack it, so such a store is asked with `describe`, which every release answers.
  */
 import { PLACEMENT_SHARD, type StoreId } from '../../../shard-map/index.ts'
-import { type Clock, type EventSink, sleep } from '../../base/index.ts'
+import {
+  BUNDLED_RELEASE,
+  type Clock,
+  type EventSink,
+  isUnsupportedRelease,
+  OLDEST_RELEASE,
+  sleep,
+} from '../../base/index.ts'
 import {
   type Beacon,
   type Condition,
@@ -23,11 +30,8 @@ import type { Transport } from '../../transport/index.ts'
 import { queryStore } from '../store/claim.ts'
 import type { ClusterMembership } from './cluster-membership.ts'
 
-const OLDEST_PEER_RELEASE = '0.7.0'
 const DESCRIBE: Request = { kind: 'describe', shards: [PLACEMENT_SHARD], leadersOnly: true }
-/** What a store reports inside an application's bundle, which lacks `package.json`. */
-const BUNDLED_RELEASE = '0.0.0'
-/** A request without effect that `OLDEST_PEER_RELEASE` introduced. */
+/** A request without effect that `OLDEST_RELEASE` introduced. */
 const SUPPORT_TEST: Request = { kind: 'end-drain', round: 0 }
 
 /** How long a start waits for a store that is connected to the broker, but does not respond. */
@@ -40,21 +44,13 @@ const QUERY_PAUSE_MS = 250
 /** An outdated store is reported for this long after its last frame. */
 const REPORTED_MS = 15_000
 
-function isOutdated(release: string): boolean {
-  const rankOf = (text: string): number => {
-    const [major = 0, minor = 0] = text.split('.', 2).map(Number)
-    return major * 1_000 + minor
-  }
-  return rankOf(release) < rankOf(OLDEST_PEER_RELEASE)
-}
-
 /** Resolves with undefined if the store does not respond. */
 async function askRelease(call: (request: Request) => Promise<Reply | undefined>): Promise<string | undefined> {
   const description = await call(DESCRIBE)
   const release = description?.kind === 'describe' ? description.store.info.version : undefined
   if (release !== BUNDLED_RELEASE) return release
   const reply = await call(SUPPORT_TEST)
-  if (reply?.kind === 'done') return OLDEST_PEER_RELEASE
+  if (reply?.kind === 'done') return OLDEST_RELEASE
   return reply?.kind === 'error' && !reply.error.retryable ? release : undefined
 }
 
@@ -66,12 +62,12 @@ function shown(release: string): string {
 /** Throws IdentityError if any of the releases is outdated. */
 function requireSupported(self: StoreId, releases: Iterable<readonly [StoreId, string | undefined]>): void {
   const outdated = [...releases].flatMap(([store, release]) =>
-    release !== undefined && isOutdated(release) ? `${store} (${shown(release)})` : [],
+    release !== undefined && isUnsupportedRelease(release) ? `${store} (${shown(release)})` : [],
   )
   if (outdated.length === 0) return
   const message =
-    `store ${self} cannot start beside stores of a release before ${OLDEST_PEER_RELEASE}: ${outdated.sort().join(', ')}. ` +
-    `Either upgrade all stores to ${OLDEST_PEER_RELEASE} first, one at a time, or stop all stores and then start them on this release. See docs/operations/upgrades.md`
+    `store ${self} cannot start beside stores of a release before ${OLDEST_RELEASE}: ${outdated.sort().join(', ')}. ` +
+    `Either upgrade all stores to ${OLDEST_RELEASE} first, one at a time, or stop all stores and then start them on this release. See docs/operations/upgrades.md`
   throw new IdentityError('STORE_MISMATCH', message)
 }
 
@@ -167,7 +163,7 @@ export class PeerReleases {
     const sinceMs = this.#clock.nowMs() - REPORTED_MS
     return [...this.#processes].flatMap(([store, { release, isSupported }]) => {
       if (release === undefined || isSupported || this.#transport.lastFrameMs(store) < sinceMs) return []
-      const detail = `${store} runs release ${shown(release)} and is ignored; the oldest supported is ${OLDEST_PEER_RELEASE}`
+      const detail = `${store} runs release ${shown(release)} and is ignored; the oldest supported is ${OLDEST_RELEASE}`
       return { code: 'store-outdated', detail }
     })
   }
@@ -180,7 +176,7 @@ export class PeerReleases {
     const beacon = this.#membership.peers.recent.findLast(
       (each) => each.store === store && each.session !== 0 && (each.session === session || session === 0),
     )
-    const found = this.#record(store, beacon?.release === BUNDLED_RELEASE ? OLDEST_PEER_RELEASE : beacon?.release)
+    const found = this.#record(store, beacon?.release === BUNDLED_RELEASE ? OLDEST_RELEASE : beacon?.release)
     if (found.release === undefined) void this.#query(store, found, session !== 0 || beacon !== undefined)
     return found
   }
@@ -210,7 +206,7 @@ export class PeerReleases {
 
   #record(store: StoreId, release: string | undefined): PeerProcess {
     const session = this.#transport.sessionOf(store)
-    const isSupported = release !== undefined && !isOutdated(release)
+    const isSupported = release !== undefined && !isUnsupportedRelease(release)
     const known = this.#processes.get(store)
     if (release !== undefined && !isSupported && (known?.session !== session || known.release !== release))
       this.#events.emit({ type: 'store_outdated', peer: store, data: { release: shown(release) } })
