@@ -1,7 +1,15 @@
 /** One attempt of an optimistic transaction: its read set and its buffered writes. */
 
 import type { Key } from '../../shard-map/index.ts'
-import { bytesToLatin1, incremented, integerBytes, LIMITS, latin1ToBytes, present } from '../base/index.ts'
+import {
+  bytesToLatin1,
+  incremented,
+  integerBytes,
+  LIMITS,
+  latin1ToBytes,
+  present,
+  rangeContains,
+} from '../base/index.ts'
 import { FlotillaError, incrementFailed } from '../protocol/error-api/index.ts'
 import { invalid, invalidArgument, toKey, toList, toRange, toValue } from './arguments.ts'
 import { type CommitHooks, leaseLost, TX_SCOPE, type TxScope } from './internals.ts'
@@ -97,7 +105,7 @@ class SeenRange {
   }
 
   covers(key: Key): boolean {
-    return key >= this.#start && (this.#end === undefined || key < this.#end)
+    return rangeContains({ start: this.#start, end: this.#end }, key)
   }
 
   /** Compares keys in the direction of the scan. */

@@ -68,7 +68,7 @@ export class Command {
 
 /**
  * The canonical fingerprint of a command, which ignores the order of object keys. Receipts hold it in addition to the
- * router's fingerprint of the exact text, which is the only one that 0.3 stores and compares.
+ * router's fingerprint of the exact text, which is the only one in the oldest stored receipts.
  */
 function canonicalFingerprint({ machine, command, namespaceBytes, prefixes }: MachineCommand): number {
   return contentHash(

@@ -176,7 +176,6 @@ function decodeDeclared(reader: ByteReader, code: number): Decoded<Request> {
   return fields.foreign ? unsupported(`this variant of ${kind}`) : undecodable(`the ${kind} request has invalid fields`)
 }
 
-/** Released routers match the end of this message. */
 function unsupported(description: string): Decoded<never> {
   const message = `${description} requires a newer release; upgrade this store`
   return { ok: false, error: { message, reason: 'upgrade-required' } }

@@ -48,8 +48,13 @@ export class Counter {
     const entry = await this.#client.getEntry(this.#key, remaining(options, startedMs))
     if (entry === undefined) return
     const request = { ...remaining(options, startedMs), keepTtl: true, ifRevision: entry.revision }
-    await this.#client.put(this.#key, String(numberOf(entry.value)), request).catch(ignoreFailedCondition)
+    await this.#client.put(this.#key, String(numberOf(entry.value)), request).catch(ignoreRewriteFailure)
   }
+}
+
+/** Whether or not the rewrite took effect, nothing has been added, so the next attempt is safe. */
+function ignoreRewriteFailure(error: unknown): void {
+  if (!(error instanceof FlotillaError) || error.outcome !== 'unknown') ignoreFailedCondition(error)
 }
 
 /** Reduces the timeout to the time left, or throws TIMEOUT. */

@@ -1,10 +1,11 @@
 /** The version of the package and the commit of its build. */
 import { readFileSync } from 'node:fs'
+import { RELEASE } from '../base/index.ts'
 
 /** This file runs from the sources, or one level deeper from the compiled tree. */
 const ROOT = ['../../', '../../../'].find((root) => readJson(`${root}package.json`).bin?.flotilla !== undefined)
 
-export const VERSION: string = readJson(`${ROOT}package.json`).version ?? '0.0.0'
+export const VERSION: string = readJson(`${ROOT}package.json`).version ?? RELEASE
 export const COMMIT: string = readJson(`${ROOT}dist/build-info.json`).commit ?? 'unknown'
 
 function readJson(relative: string): { version?: string; commit?: string; bin?: { flotilla?: string } } {

@@ -53,3 +53,14 @@ test('clients over HTTP and NATS', () =>
       await useRecipes(db)
     }
   }))
+
+test('a counter adds once although the reply to its rewrite is lost', async (t) => {
+  await using db = await openStore(temporaryDirectory(t))
+  await db.put('n', '5\n')
+  const put = db.put.bind(db)
+  t.mock.method(db, 'put', async (...call: Parameters<typeof put>) => {
+    await put(...call)
+    throw new FlotillaError({ code: 'TIMEOUT', message: 'no reply', outcome: 'unknown', retryable: false })
+  })
+  assert.equal(await new Counter(db, 'n').add(), 6)
+})

@@ -176,7 +176,7 @@ export class PeerReleases {
     const beacon = this.#membership.peers.recent.findLast(
       (each) => each.store === store && each.session !== 0 && (each.session === session || session === 0),
     )
-    const found = this.#record(store, beacon?.release === BUNDLED_RELEASE ? OLDEST_RELEASE : beacon?.release)
+    const found = this.#record(store, beacon?.release)
     if (found.release === undefined) void this.#query(store, found, session !== 0 || beacon !== undefined)
     return found
   }

@@ -52,7 +52,7 @@ function checkStart(site: Site, known: readonly string[]): Promise<void> {
 }
 
 for (const [version, isSupported] of [
-  // An application's bundle reports 0.0.0, whatever its release.
+  // An application's bundle of a release up to 0.7.0 reports 0.0.0.
   ['0.0.0', false],
   ['0.0.0', true],
   ['0.1.0', false],

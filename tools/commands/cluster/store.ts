@@ -92,10 +92,10 @@ const CHANGES = [
  *
  * `print` formats a store in the same way as `store show`.
  */
-function addStoreChanges<StoreDocument>(
+function addStoreChanges<Document>(
   store: Command,
   registry: Registry,
-  print: (session: Session, document: StoreDocument, raw: string) => Promise<void>,
+  print: (session: Session, document: Document, raw: string) => Promise<void>,
 ): void {
   for (const [name, description] of CHANGES) {
     operatorOptions(store.command(name))
@@ -135,16 +135,16 @@ function addStoreChanges<StoreDocument>(
           body: Buffer.from(JSON.stringify({ labels }), 'utf8'),
         })
         const raw = response.body.toString('utf8')
-        await print(session, parseResponse<StoreDocument>(raw), raw)
+        await print(session, parseResponse<Document>(raw), raw)
       })
     })
   addStoreRegistration(store, registry, print)
 }
 
-function addStoreRegistration<StoreDocument>(
+function addStoreRegistration<Document>(
   store: Command,
   registry: Registry,
-  print: (session: Session, document: StoreDocument, raw: string) => Promise<void>,
+  print: (session: Session, document: Document, raw: string) => Promise<void>,
 ): void {
   store
     .command('register')
@@ -167,7 +167,7 @@ function addStoreRegistration<StoreDocument>(
           body: Buffer.from(JSON.stringify({ id, address, labels }), 'utf8'),
         })
         const raw = response.body.toString('utf8')
-        await print(session, parseResponse<StoreDocument>(raw), raw)
+        await print(session, parseResponse<Document>(raw), raw)
       })
     })
   store
