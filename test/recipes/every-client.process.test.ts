@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connect as connectWeb } from '../../src/client/web/index.ts'
-import { type Client, connect, createCluster, openStore } from '../../src/index.ts'
+import { type Client, connect, createCluster, FlotillaError, openStore } from '../../src/index.ts'
 import { Counter, Queue, Semaphore } from '../../src/recipes/index.ts'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
 import { withCluster } from '../support/process-cluster.ts'
