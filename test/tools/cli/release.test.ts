@@ -1,6 +1,7 @@
 /** The error for a gateway of an unsupported release. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import { requestLabel } from '../../../src/protocol/calls/index.ts'
 import { sendJson, sendProblem, startFakeGateway } from '../../support/cli/fake-gateway.ts'
 import { run } from '../../support/cli/run.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
@@ -11,7 +12,8 @@ const UNSUPPORTED = /^error: NOT_READY: .* must run release 0\.7\.0 or later/
 async function startGateway(t: TestContext, documents: Readonly<Record<string, object>>) {
   const gateway = await startFakeGateway()
   t.after(() => gateway.close())
-  gateway.misbehaviour = ({ url }, response) => {
+  gateway.misbehaviour = ({ method, url }, response) => {
+    response.setHeader('flotilla-request', requestLabel(method, url))
     const document = documents[url]
     if (document === undefined) sendProblem(response, 404, 'ROUTE_NOT_FOUND', 'there is no such route')
     else sendJson(response, 200, document)
