@@ -264,7 +264,7 @@ test('a view fails instead of missing the records of an excised block', async (t
   await running.compact()
   await running.write()
   await assert.rejects(hit.getMany([HIT]), isDamaged)
-  await assert.rejects(hit.scan({ ...PAGE, ...rangeOf(2) }), isDamaged)
+  await assert.rejects(hit.scan({ ...PAGE, ...rangeOf(2) }), withCode('IO_ERROR'))
   await assert.rejects(hit.getMany([keyOf(2, 0)]), withCode('IO_ERROR'))
   assert.deepEqual((await other.getMany([keyOf(3, 0)])).map(text), [valueFor(keyOf(3, 0))])
 })
