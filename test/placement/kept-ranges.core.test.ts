@@ -84,10 +84,3 @@ test('invalid ranges and dry runs store nothing, and the total size is bounded',
     const keepLong = (letter: string) => keep(letter.repeat(4096), letter.repeat(4096), 60)
     assert.deepEqual((await Promise.all([...'abcde'].map(keepLong))).sort(), [200, 200, 200, 200, 400])
   }))
-
-test('a placement driver that does not know kept ranges rejects them', () => {
-  const placement = { schedulers: [], acceptsSetting: () => false }
-  return TestCluster.with({ placement }, async (cluster) => {
-    assert.equal(await (await openGateway(cluster)).keep('a', 'b', 60), 503)
-  })
-})

@@ -26,7 +26,7 @@ export class QueueLink {
     if (scope !== undefined) return scope
     throw invalidArgument(
       'a queue must have a client that Flotilla created, or one of its namespaces',
-      'wrap a client in a Proxy that forwards all properties, and use openStore or createCluster in tests',
+      'wrap a client in a Proxy that binds its methods, and use openStore or createCluster in tests',
     )
   }
 

@@ -17,7 +17,7 @@ test('a reason from a newer release is dropped, and the rest of the error is kep
   assert.deepEqual(overTheWire({ ...error, reason: 'from-the-future' as never }), error)
 })
 
-test('export falls back to a plain scan if the reason is upgrade-required, whatever the message', async (t) => {
+test('a command does not retry if the reason is upgrade-required, whatever the message', async (t) => {
   const gateway = await startFakeGateway()
   t.after(() => gateway.close())
   const error = overTheWire(errorValue('NOT_READY', 'any text', { reason: 'upgrade-required', retryable: false }))
@@ -29,6 +29,6 @@ test('export falls back to a plain scan if the reason is upgrade-required, whate
     response.writeHead(problem.status, { 'content-type': PROBLEM_CONTENT_TYPE }).end(JSON.stringify(problem))
     return true
   }
-  const { exitCode, stderr } = await run(['--endpoint', gateway.endpoint, '--timeout', '1s', 'export'])
-  assert.deepEqual([exitCode, rejected > 0], [0, true], stderr)
+  const { exitCode, stderr } = await run(['--endpoint', gateway.endpoint, 'export'])
+  assert.deepEqual([exitCode, rejected], [5, 1], stderr)
 })

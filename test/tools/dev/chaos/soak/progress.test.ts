@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SeededRandom } from '../../../../../src/base/index.ts'
 import type { Client } from '../../../../../src/client/index.ts'
+import { CLIENT_SCOPE } from '../../../../../src/client/locking/client-scope.ts'
 import { errorValue, FlotillaError } from '../../../../../src/protocol/index.ts'
 import { Queue } from '../../../../../src/recipes/index.ts'
 import { Progress } from '../../../../../tools/dev/chaos/soak/soak.ts'
@@ -27,7 +28,8 @@ test('a refused lock, a lost or empty snapshot, an empty queue and a restarting 
   const watchOf = (...events: unknown[]) => ({ json: () => ({ watch: () => events }) })
   const put = (value: number) => ({ type: 'put', value })
   const outcomeOf = async (name: string, methods: object): Promise<string> => {
-    const db = { lock: () => Promise.reject(error('PRECONDITION_FAILED')), ...methods } as unknown as Client
+    const lock = () => Promise.reject(error('PRECONDITION_FAILED'))
+    const db = { [CLIENT_SCOPE]: () => ({ namespace: new Uint8Array() }), lock, ...methods } as unknown as Client
     const workload = featureWorkloads(db, new SeededRandom(1)).find((each) => each.name === name) ?? assert.fail(name)
     const outcomes: string[] = []
     await repeat(workload, AbortSignal.abort(), (outcome) => outcomes.push(outcome))
