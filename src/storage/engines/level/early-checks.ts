@@ -122,8 +122,10 @@ export class EarlyChecks {
 
   async #renew(table: LiveTable): Promise<void> {
     const isBusy = this.#clock.nowMs() - this.#busyMs < this.#trustMs
+    const timer = this.#unlinked.get(table.number)
     if (isBusy && this.#lacksRoom && (await this.#lacksRoomToMerge())) await this.#check([table])
-    else this.#relink(table)
+    // A check that has ended meanwhile may still be removing the link, and has its own timer.
+    else if (this.#unlinked.get(table.number) === timer) this.#relink(table)
   }
 
   /** Does not wait, because the table set links nothing while the engine opens. */
