@@ -9,6 +9,7 @@ import { Collection, Queue } from '../../src/recipes/index.ts'
 import { MemoryFormatMark } from '../../src/storage/index.ts'
 import { Formats } from '../../src/store/heartbeats/formats.ts'
 import { SettingsCache } from '../../src/store/heartbeats/settings-cache.ts'
+import { LeadershipTransfers } from '../../src/store/requests/leadership-transfers.ts'
 import { delay, poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster } from '../support/cluster/test-cluster.ts'
 import { scaled } from '../support/scale.ts'
@@ -105,14 +106,38 @@ test('a lone store grows to three, and then serves every feature without its fou
 })
 
 test('leaders serve every feature while the setting is still at the first format', async (t) => {
-  // Like a driver of 0.7.0 that waits for an absent store.
-  t.mock.method(FormatUpgrade.prototype, 'onHeartbeat', () => ({ mark: FORMAT_FIRST, blockedReason: 'absent' }))
+  // Like a driver of 0.7.0 that has not raised it yet.
+  t.mock.method(FormatUpgrade.prototype, 'onHeartbeat', () => ({ mark: FORMAT_FIRST, blockedReason: undefined }))
   t.mock.method(FormatUpgrade.prototype, 'admits', () => true)
   await TestCluster.with({ stores: 4, founders: 3, shards: 1 }, async (cluster) => {
     await cluster.split((await cluster.router.locate('users/')).id, 'users/id/')
     await useEveryFeature(cluster)
     await adopted(cluster, FORMAT_FIRST)
     assert.equal(cluster.markOf('s4'), FORMAT_BASELINE, 'a store marks its directory without being asked')
+  })
+})
+
+test('a voter of group 1 takes over from a driver of 0.7.0 that waits for an absent store', async (t) => {
+  const { onHeartbeat } = FormatUpgrade.prototype
+  let isOld = (): boolean => true
+  let blockedReason: string | undefined
+  t.mock.method(FormatUpgrade.prototype, 'admits', () => true)
+  t.mock.method(FormatUpgrade.prototype, 'onHeartbeat', function (this: FormatUpgrade, ...args) {
+    return isOld() ? { mark: FORMAT_FIRST, blockedReason } : onHeartbeat.apply(this, args)
+  } as typeof onHeartbeat)
+  await TestCluster.with({ stores: 4, founders: 3, shards: 1 }, async (cluster) => {
+    const driver = await cluster.leader(1)
+    isOld = () => driver.isLeader
+    const ignore: LeadershipTransfers['start'] = (call) => call.respond({ kind: 'done' })
+    const transfer = t.mock.method(LeadershipTransfers.prototype, 'start', ignore)
+    const requestsOf = (id: string): number =>
+      transfer.mock.calls.filter(({ arguments: [, replica, target] }) => replica?.group === 1 && target === id).length
+    blockedReason = 'absent'
+    await delay(LATER_MS)
+    assert.equal(requestsOf('s4'), 0)
+    assert.equal(Math.max(...IDS.map(requestsOf)), 2, 'a failed request is repeated, but not at every heartbeat')
+    transfer.mock.restore()
+    await adopted(cluster, FORMAT_BASELINE)
   })
 })
 

@@ -2,8 +2,11 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
 import { FORMAT_BASELINE, FORMAT_READ } from '../../src/base/index.ts'
+import { encodeBlock } from '../../src/chunks/binary-block.ts'
+import { RecordPacker } from '../../src/chunks/records.ts'
 import type { StatusDocument } from '../../src/gateway/documents/index.ts'
 import { connect } from '../../src/index.ts'
+import { Counter } from '../../src/recipes/index.ts'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
 import { json } from '../../tools/dev/cluster/http.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
@@ -41,7 +44,8 @@ describe('a cluster of 0.7.0 at format 1', { skip: reasonToSkip(RELEASES['0.1.0'
     previous.remove()
   })
 
-  type Use = (cluster: ProcessCluster, upgrade: (id: string) => Promise<void>) => Promise<void>
+  type Upgrade = (id: string, whileStopped?: () => Promise<void>) => Promise<void>
+  type Use = (cluster: ProcessCluster, upgrade: Upgrade) => Promise<void>
   function withOldCluster(use: Use): Promise<void> {
     let build = first
     const upgraded = new Set<string>()
@@ -51,8 +55,9 @@ describe('a cluster of 0.7.0 at format 1', { skip: reasonToSkip(RELEASES['0.1.0'
       await Promise.all(cluster.ids.map((id) => cluster.stop(id)))
       build = previous
       await Promise.all(cluster.ids.map((id) => cluster.restart(id)))
-      await use(cluster, async (id) => {
+      await use(cluster, async (id, whileStopped) => {
         await cluster.stop(id)
+        await whileStopped?.()
         upgraded.add(id)
         await cluster.restart(id)
       })
@@ -68,6 +73,34 @@ describe('a cluster of 0.7.0 at format 1', { skip: reasonToSkip(RELEASES['0.1.0'
       assert.deepEqual(format?.pending?.waitsFor, FORMAT_READ > FORMAT_BASELINE ? ['s1', 's2'] : undefined)
       await cluster.kill9('s2')
       await useFeatures(cluster, 's1')
+    }))
+
+  test('serves every feature through one upgraded store, while a store is down and 0.7.0 leads all groups', () =>
+    withOldCluster(async (cluster, upgrade) => {
+      const keys = await cluster.keysPerShard(1)
+      await upgrade('s1', async () => {
+        for (const { id } of await cluster.shards('s3'))
+          await poll(`s3 leads shard ${id}`, WAIT_MS, async () => {
+            const path = `/admin/shards/${id}/transfer-leader?wait=20s`
+            await cluster.http('s3', { method: 'POST', path, body: JSON.stringify({ store: 's3' }) })
+            return (await cluster.replica('s3', id)).role === 'leader'
+          })
+        // s1 misses an entry of each group, so that it cannot win an election.
+        await cluster.pauseScheduler('balance-leaders')
+        for (const key of keys) await cluster.put(key, 'missed', 's3')
+        await cluster.kill9('s2')
+      })
+      await using db = await connect(`http://${cluster.address('s1')}`)
+      assert.equal(await new Counter(db, 'counter').add(2, { timeout: WAIT_MS }), 2)
+      await (await db.lock('lock', { ttl: 30 })).release()
+      const records = new RecordPacker()
+      records.add('ingested', Buffer.from('v'), 1, undefined)
+      const body = encodeBlock(records.finish(), false)
+      assert.equal((await cluster.http('s1', { method: 'POST', path: '/ingest', body })).status, 200)
+      assert.equal(await db.text().get('ingested'), 'v')
+      for (const { id } of await cluster.dataShards('s1'))
+        assert.equal((await cluster.replica('s3', id)).role, 'leader')
+      assert.equal((await statusOf(cluster, 's1')).placement.leader, 's1')
     }))
 
   test('serves every feature on upgraded stores while a store of 0.7.0 is down, and that store catches up', () =>
