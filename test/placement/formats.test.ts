@@ -164,6 +164,10 @@ test('a router waits for a leader of 0.7.0 that awaits its format, and does not 
     await delay(7_000)
     gate.mock.restore()
     assert.equal(await waiting, 1)
+    t.mock.method(store.loop.polls, 'ensureRetention', () => pending)
+    const position = cluster.router.position({ start: '', end: undefined }, 'linearizable', { timeoutMs: 1_000 })
+    const { code, reason } = await position.catch((error) => error)
+    assert.deepEqual([code, reason], ['NOT_READY', undefined])
   })
 })
 

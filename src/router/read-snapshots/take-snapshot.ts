@@ -125,10 +125,9 @@ function aborted(): FlotillaError {
 /** Outages keep their usual codes, on which scripts rely. */
 const OUTAGES: ReadonlySet<ErrorValue['code']> = new Set(['NO_LEADER', 'QUORUM_LOST', 'TIMEOUT'])
 
-function notTaken(failure: string, { code, message, shard, reason }: ErrorValue): FlotillaError {
+function notTaken(failure: string, { code, message, shard }: ErrorValue): FlotillaError {
   const details = {
     hint: 'retry shortly',
-    ...(reason === 'format-pending' ? { reason } : {}),
     ...(shard === undefined ? {} : { shard }),
   }
   const known = OUTAGES.has(code) ? code : 'NOT_READY'
