@@ -24,44 +24,60 @@ async function operate(cluster: ProcessCluster, via: string, route: string, body
   })
 }
 
-/** An application that embeds the store, and uses it until it is stopped. A failure ends it with an error. */
-function embeddedMember(library: string, configFile: string): string[] {
+/**
+ * An application that embeds the store of the package at `root`, and uses it until it is stopped. A failure ends it
+ * with an error. With `usesOnlyKeys`, it requests no format above 1.
+ */
+function embeddedMember(root: string, configFile: string, usesOnlyKeys: boolean): string[] {
+  const urlOf = (file: string): string => JSON.stringify(pathToFileURL(path.join(root, 'dist/src', file)).href)
   const script = `import { readFileSync } from 'node:fs'
     import { setTimeout as sleep } from 'node:timers/promises'
-    const { startStore } = await import(${JSON.stringify(pathToFileURL(library).href)})
+    const { startStore } = await import(${urlOf('index.js')})
+    const { Counter } = await import(${urlOf('recipes/index.js')})
     let isStopping = false
     process.on('SIGTERM', () => (isStopping = true))
     const db = await startStore(JSON.parse(readFileSync(${JSON.stringify(configFile)}, 'utf8')))
-    for (let round = 0; !isStopping; round++) {
-      await db.put('member/' + db.id, String(round))
-      if ((await db.text().get('member/' + db.id)) !== String(round)) throw new Error('a stale read')
+    const key = 'member/' + db.id
+    for (let round = 1; !isStopping; round++) {
+      await db.put(key, String(round))
+      if ((await db.text().get(key)) !== String(round)) throw new Error('a stale read')
       await sleep(20)
+      if (${usesOnlyKeys}) continue
+      if ((await new Counter(db, key).add()) !== round + 1) throw new Error('a wrong count')
+      await (await db.lock(key + '/lock', { ttl: 60 })).release()
     }
     await db.close()`
   return [process.execPath, '--input-type=module', '-e', script]
 }
 
 /**
- * Runs a program on a client of `build` until the result is called, which rejects if any request has failed. With
- * `usesOnlyKeys`, it needs no format above 1.
+ * Runs a program on a client of `build` until the result is called, which rejects if any request has failed. While
+ * `usesOnlyKeys` holds, it requests no format above 1.
  */
-async function runClient(build: EarlierBuild, url: string, name: string, usesOnlyKeys: boolean) {
+async function runClient(build: EarlierBuild, url: string, name: string, usesOnlyKeys: () => boolean) {
   const { connect } = await build.import<typeof Library>('src/index.js')
-  const { Queue } = await build.import<typeof Recipes>('src/recipes/index.js')
+  const { Counter, Queue } = await build.import<typeof Recipes>('src/recipes/index.js')
   const db = await connect(url)
   const queue = new Queue(db, `${name}/jobs`)
   let isStopping = false
   const run = async (): Promise<void> => {
-    for (let round = 1; !isStopping; round++) {
+    for (let round = 1, count = 0; !isStopping; round++) {
       await db.put(name, String(round))
       assert.equal(await db.text().get(name), String(round))
+      const prefix = `${name}/keys/`
+      await db.batch([{ op: 'put', key: prefix + round, value: '', ifAbsent: true }])
+      const scanned = []
+      for await (const { key } of db.text().scan({ prefix })) scanned.push(key)
+      assert.deepEqual(scanned, [prefix + round])
+      await db.deleteRange({ prefix })
       await delay(20)
-      if (usesOnlyKeys) continue
+      if (usesOnlyKeys()) continue
+      assert.equal(await new Counter(db, `${name}/counter`).add(), ++count)
       const lock = await db.lock(`${name}/lock`, { ttl: 60 })
       await db.transact(async (tx) => {
         for (const key of [`!${name}`, `~${name}`]) tx.increment(key)
       })
-      assert.equal(await db.text().get(`~${name}`), String(round))
+      assert.equal(await db.text().get(`~${name}`), String(count))
       await lock.release()
       await queue.push(String(round))
       const job = await queue.take({ ttl: 60 })
@@ -93,8 +109,9 @@ export async function upgradeFrom(commit: string, options: UpgradeOptions = {}):
   const clients: (() => Promise<void>)[] = []
   try {
     const commandOf = (store: string, file: string): string[] | undefined => {
-      if (!isEmbedded) return upgraded.has(store) ? undefined : (founder ?? previous).command(file)
-      return embeddedMember(path.join(upgraded.has(store) ? ROOT : previous.directory, 'dist/src/index.js'), file)
+      if (founder !== undefined) return founder.command(file)
+      if (upgraded.has(store)) return isEmbedded ? embeddedMember(ROOT, file, false) : undefined
+      return isEmbedded ? embeddedMember(previous.directory, file, isAtFirstFormat) : previous.command(file)
     }
     await withCluster({ broker: ANY_BROKER, commandOf }, async (cluster) => {
       if (founder !== undefined) {
@@ -106,8 +123,10 @@ export async function upgradeFrom(commit: string, options: UpgradeOptions = {}):
       const keys = await cluster.keysPerShard(2)
       const load = cluster.load('upgrade', { keys, clients: 8 })
       const urls = { native: cluster.broker.url, http: cluster.addresses.map((each) => `http://${each}`).join() }
+      // On 0.7.0, the first use of a feature would raise the format before the upgrade.
+      let usesOnlyKeys = isAtFirstFormat
       for (const [name, url] of Object.entries(urls))
-        clients.push(await runClient(previous, url, name, isAtFirstFormat))
+        clients.push(await runClient(previous, url, name, () => usesOnlyKeys))
       await load.succeed(100)
       const { format } = JSON.parse(readFileSync(path.join(cluster.directory('s1'), 'flotilla.json'), 'utf8'))
       assert.equal(format === 1, isAtFirstFormat)
@@ -116,6 +135,7 @@ export async function upgradeFrom(commit: string, options: UpgradeOptions = {}):
         assert.equal((await cluster.stop(id)).code, 0)
         upgraded.add(id)
         await cluster.restart(id)
+        usesOnlyKeys = false
         // Exercise administrative requests between the two builds.
         for (const via of cluster.ids) {
           const [shard] = (await cluster.dataShards(via)).filter(({ leader }) => leader !== null)

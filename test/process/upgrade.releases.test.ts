@@ -6,6 +6,8 @@ import { upgradeFrom } from './rolling-upgrade.ts'
 const commit = RELEASES['0.7.0']
 const skip = reasonToSkip(RELEASES['0.1.0'])
 
-test('embedded members are upgraded with their applications', { skip }, () => upgradeFrom(commit, { isEmbedded: true }))
+test('embedded members at format 1 are upgraded with their applications', { skip }, () =>
+  upgradeFrom(commit, { isEmbedded: true, isAtFirstFormat: true }),
+)
 
 test('a cluster that is still at format 1 is upgraded', { skip }, () => upgradeFrom(commit, { isAtFirstFormat: true }))
