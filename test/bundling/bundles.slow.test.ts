@@ -7,6 +7,7 @@ import path from 'node:path'
 import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
 import { build, type Format } from 'esbuild'
+import { RELEASE } from '../../src/base/index.ts'
 import { startStore } from '../../src/index.ts'
 import { freePort } from '../../tools/dev/cluster/ports.ts'
 import { ROOT } from '../support/places.ts'
@@ -87,6 +88,12 @@ for (const format of ['cjs', 'esm'] as const) {
       return [...found, 'require' in globalThis].join()`
     const { output } = await run(format, "import { connect, createCluster, openStore } from 'flotilla'", body)
     assert.equal(output, 'UNAVAILABLE,200,1,false')
+  })
+
+  test(`${format}: a store reports its release without package.json`, async () => {
+    const body = `const db = await createCluster({ stores: 1, shards: 1 })
+      return (await db.admin.stores().finally(() => db.close()))[0].version`
+    assert.equal((await run(format, "import { createCluster } from 'flotilla'", body)).output, RELEASE)
   })
 
   test(`${format}: each server entry point loads and leaves no global require`, async () => {

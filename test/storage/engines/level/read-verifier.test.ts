@@ -141,11 +141,14 @@ test('a table that was checked early regains its link if it is not compacted', a
   assert.equal(existsSync(verifier.tables.links.fileOf(table)), true)
 })
 
-test('an early check is renewed while the engine is busy and the disk stays nearly full', async (t) => {
+/** The early checks of one table in level 0, on a disk that is nearly full whenever `isFull` says so. */
+async function earlyChecksOf(t: TestContext, isFull: () => boolean | Promise<boolean>) {
   const { directory, table } = await writeTable()
   const { statfs } = fs
-  let isFull = true
-  t.mock.method(fs, 'statfs', async (folder: string) => ({ ...(await statfs(folder)), ...(isFull && { bavail: 1 }) }))
+  t.mock.method(fs, 'statfs', async (folder: string) => {
+    const override = (await isFull()) && { bavail: 1 }
+    return { ...(await statfs(folder)), ...override }
+  })
   syncBuiltinESMExports()
   t.after(() => {
     t.mock.restoreAll()
@@ -166,7 +169,33 @@ test('an early check is renewed while the engine is busy and the disk stays near
     return existsSync(tables.links.fileOf(table))
   }
   await checks.expectMerge(3)
+  return { table, links: tables.links, checks, isLinkedAfterRenewal }
+}
+
+test('an early check is renewed while the engine is busy and the disk stays nearly full', async (t) => {
+  let isFull = true
+  const { isLinkedAfterRenewal } = await earlyChecksOf(t, () => isFull)
   assert.equal(await isLinkedAfterRenewal(), false)
+  isFull = false
+  assert.equal(await isLinkedAfterRenewal(), true)
+})
+
+test('a table regains its link if another check ends while its renewal measures the disk', async (t) => {
+  let isFull: boolean | Promise<boolean> = true
+  const { table, links, checks, isLinkedAfterRenewal } = await earlyChecksOf(t, () => isFull)
+  let endMeasurement = (): void => {}
+  isFull = new Promise((resolve) => {
+    endMeasurement = () => resolve(false)
+  })
+  const renewal = isLinkedAfterRenewal()
+  const remove = links.remove.bind(links)
+  t.mock.method(links, 'remove', async () => {
+    endMeasurement()
+    await renewal
+    await remove([table])
+  })
+  isFull = true
+  await checks.expect([table])
   isFull = false
   assert.equal(await isLinkedAfterRenewal(), true)
 })
