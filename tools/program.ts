@@ -4,6 +4,7 @@
  */
 
 import { Command, CommanderError } from 'commander'
+import { RELEASE } from '../src/base/index.ts'
 import {
   asFileError,
   CliError,
@@ -76,7 +77,6 @@ import {
   addWatch,
   completeWait,
   isolateBenchArguments,
-  programVersion,
   type Registry,
 } from './commands/index.ts'
 
@@ -193,7 +193,7 @@ function createProgram(context: Context, printed: Promise<void>[]): Command {
     )
     .option('--timeout <duration>', 'request timeout, such as 500ms or 2s (default: 10s)')
     .option('-y, --yes', 'skip the confirmation of irreversible actions')
-    .version(programVersion(), '-V, --version', 'print the version number')
+    .version(RELEASE, '-V, --version', 'print the version number')
     .helpOption('-h, --help', 'show help')
     .addHelpText('after', HELP)
     .hook('preAction', (_program, command) => rejectShellPaths(command))

@@ -31,11 +31,10 @@
  * is impossible or it has filled its volume, which may be a store's own.
  */
 
-import { type Clock, sleep } from '../../src/base/index.ts'
+import { type Clock, RELEASE, sleep } from '../../src/base/index.ts'
 import type { SnapshotDocument } from '../../src/gateway/documents/index.ts'
 import { CliError, EXIT, type Session, write } from '../cli/index.ts'
 import { estimateBytes } from '../cli/shard-ranges.ts'
-import { programVersion } from '../commands/version.ts'
 import { clusterIdsWithRetries, isReplaced } from '../transfer/identity.ts'
 import { closeSnapshot, isSnapshotLost, takeBackupSnapshot } from '../transfer/snapshot.ts'
 import { type Base, chooseBase, shareBase, UnusableBase } from './base.ts'
@@ -60,7 +59,6 @@ const SETTLE_MS = 5_000
 const SHRUNK_SHARE = 0.99
 
 /** Read at the start, because another release may be installed later. */
-const VERSION = programVersion()
 
 export interface BackupOptions extends CopyOptions {
   readonly folder: Storage
@@ -319,7 +317,7 @@ async function complete(session: Session, place: BackupInProgress, options: Copy
   const { takenAt, snapshot, sequence, cluster, clusterName } = place.state
   const contents = await copySnapshot(session, place, options)
   const manifest = {
-    version: VERSION,
+    version: RELEASE,
     sequence,
     takenAt,
     revision: snapshot.revision,

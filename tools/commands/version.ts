@@ -1,6 +1,6 @@
 /** `flotilla version`: prints the CLI's version without contacting a cluster. */
-import { existsSync, readFileSync } from 'node:fs'
 import type { Command } from 'commander'
+import { RELEASE } from '../../src/base/index.ts'
 import { type Column, outputFormat, printResult } from '../cli/index.ts'
 import { examples, type Registry } from './registry.ts'
 
@@ -18,13 +18,6 @@ const COLUMNS: readonly Column<Version>[] = [
   { name: 'commit', value: (version) => version.commit },
 ]
 
-/** Reads the nearest manifest, because this file runs from the sources, the compiled tree or a bundle. */
-export function programVersion(): string {
-  const manifests = ['../', '../../', '../../../'].map((root) => new URL(`${root}package.json`, import.meta.url))
-  const manifest = manifests.find(existsSync)
-  return manifest === undefined ? '0.0.0' : JSON.parse(readFileSync(manifest, 'utf8')).version
-}
-
 export function addVersion(parent: Command, registry: Registry): void {
   parent
     .command('version')
@@ -32,7 +25,7 @@ export function addVersion(parent: Command, registry: Registry): void {
     .addHelpText('after', examples('flotilla version', 'flotilla version -o raw                 print only the number'))
     .action(async (_flags: object, command: Command) => {
       const { COMMIT: commit } = await import('../../src/system/index.ts')
-      const version: Version = { name: 'flotilla', version: programVersion(), node: process.version, commit }
+      const version: Version = { name: 'flotilla', version: RELEASE, node: process.version, commit }
       await printResult(registry.context, outputFormat(command.optsWithGlobals(), registry.context, 'json'), {
         document: version,
         items: [version],

@@ -1,8 +1,8 @@
 /** Registers `flotilla demo`, which is implemented in tools/demo. */
 import type { Command } from 'commander'
+import { RELEASE } from '../../../src/base/index.ts'
 import { parseWhole } from '../../cli/index.ts'
 import { examples, type Registry } from '../registry.ts'
-import { programVersion } from '../version.ts'
 
 interface DemoFlags {
   readonly dir: string
@@ -44,7 +44,7 @@ export function addDemo(parent: Command, registry: Registry): void {
         port,
         cluster: flags.cluster,
         isVerbose: flags.verbose === true,
-        version: programVersion(),
+        version: RELEASE,
       })
     })
 }
