@@ -3,7 +3,7 @@
  * one that an administrator keeps. That holds no state, so a request can be interrupted, repeated or sent twice at
  * once.
  *
- * 1. Raise the revision counters to the highest one, which also enables the cluster format of that command.
+ * 1. Raise the revision counters to the highest one.
  * 2. Give the kept replica a floor above all that the old leader can still issue, and transfer leadership to it. Its
  *    first proposal raises the counters to that floor, even if it has restarted or the gateway has died. From then
  *    on, its state decides the result of every write.

@@ -30,7 +30,7 @@ export const ANY_STORE = 0
 
 const outcome = variants('kind', {
   result: { json: text },
-  /** Conclusive for all attempts with the same idempotency key. 0.3 neither writes nor reads the optional fields. */
+  /** Conclusive for all attempts with the same idempotency key. The oldest stored receipts lack the optional fields. */
   failure: {
     code: element((fields): ErrorCode => {
       const code = fields.text()
@@ -91,7 +91,7 @@ export const EXECUTE = request('execute', {
 export type ExecuteRequest = MessageOf<typeof EXECUTE>
 export type MachineCommand = Pick<ExecuteRequest, keyof typeof COMMAND>
 
-/** A receipt stores a result or a failure, with the command's canonical fingerprint, which 0.3 does not know. */
+/** A receipt stores a result or a failure, with the command's canonical fingerprint, which the oldest ones lack. */
 const receipt = record({ outcome, canonical: orNull(count) })
 
 /** Encodes the content of a receipt. */

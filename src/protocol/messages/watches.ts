@@ -31,7 +31,7 @@ export interface ChangesRequest extends RequestedShard {
   readonly feed: number
   /** Whether to include previous values. */
   readonly withPrevious: boolean
-  /** Whether to include expiry times. Requires cluster format 9. */
+  /** Whether to include expiry times. */
   readonly withExpiry?: true
   /** The first change is returned even if it exceeds this. */
   readonly bytesMax: number
