@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
+import type { StatusDocument } from '../../src/gateway/documents/index.ts'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
 import type { ManagedProcess } from '../../tools/dev/cluster/managed-process.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
@@ -74,6 +75,10 @@ for (const release of ['0.1.0', '0.5.0', '0.6.0'] as const)
       await cluster.restart('s1')
       await cluster.put('key', 'last')
       await cluster.untilReported('store-outdated', 's1')
+      const response = await cluster.http('s1', { method: 'GET', path: '/admin/status' })
+      const { findings = [], stores, tolerance }: StatusDocument = JSON.parse(String(response.body))
+      const subjects = findings.filter(({ code }) => code === 'store-outdated').map(({ subject }) => subject)
+      assert.deepEqual([subjects, stores.missing, tolerance?.stores], [['s3'], ['s3'], 0])
       assert(cluster.logged('s2', 'store_outdated').length > 0, 's2 has not reported s3')
       const replica = await cluster.replica('s3', SHARD)
       assert.deepEqual([replica.lastIndex, replica.term], [lastIndex, term])

@@ -30,12 +30,20 @@ const LOST_FOR_GOOD = 'If they are permanently lost, see docs/operations/recover
 const SPREAD_MIN = 3
 
 export function evaluateHealth(state: ClusterState) {
-  const { findings: availability, missing, underReplicated } = availabilityOf(state)
+  const outdated = outdatedFindings(state)
+  // An outdated store responds to queries, but takes no part in Raft.
+  const ignored = new Set(outdated.map(({ subject }) => subject))
+  const effective = {
+    ...state,
+    stores: state.stores.map((store) => (ignored.has(store.id) ? { ...store, answers: false } : store)),
+  }
+  const { findings: availability, missing, underReplicated } = availabilityOf(effective, ignored)
   const isolation = isolationOf(state)
   const leaderless = new Set(state.leaderless)
   const format = formatOf(state)
   const findings = [
     ...consistencyFindings(state.consistency),
+    ...outdated,
     ...(isolation === undefined ? [...availability, ...zoneFindings(state), ...networkFindings(state)] : [isolation]),
     ...state.stores.flatMap((store) => storeFindings(store, leaderless)),
     ...conditionFindings(state.observer, leaderless),
@@ -50,7 +58,7 @@ export function evaluateHealth(state: ClusterState) {
   return {
     ...summarise(findings),
     findings,
-    ...(isolation === undefined ? { tolerance: toleranceOf(state) } : { isolated: true }),
+    ...(isolation === undefined ? { tolerance: toleranceOf(effective) } : { isolated: true }),
     ...(format && { format }),
     missing,
     underReplicated,
@@ -87,6 +95,14 @@ function isolationOf({
   )
 }
 
+/** One finding for each outdated store, however many stores report it. */
+function outdatedFindings({ stores }: ClusterState): FindingDocument[] {
+  const details = new Map<StoreId, string>()
+  for (const { code, peer, detail } of stores.flatMap(({ conditions }) => conditions))
+    if (code === 'store-outdated' && peer !== undefined) details.set(peer, detail)
+  return [...details].map(([store, detail]) => finding('store-outdated', store, detail))
+}
+
 function storeFindings(store: StoreState, leaderless: ReadonlySet<number>): FindingDocument[] {
   const { id, disk } = store
   const findings = conditionFindings(store, leaderless)
@@ -105,7 +121,8 @@ function conditionFindings(
   },
   leaderless: ReadonlySet<number>,
 ): FindingDocument[] {
-  return conditions.map(({ code, detail, shards = [] }) => {
+  return conditions.flatMap(({ code, detail, shards = [] }) => {
+    if (code === 'store-outdated') return []
     const isBlocked = code === 'replica-corrupt' && shards.some((shard) => leaderless.has(shard))
     return finding(code, id, `${id}: ${detail}`, isBlocked ? REBUILD_BLOCKED : undefined)
   })
@@ -204,8 +221,8 @@ interface Availability {
   readonly underReplicated: readonly ShardId[]
 }
 
-/** The findings about unreachable stores, leaders and replica counts. */
-function availabilityOf(state: ClusterState): Availability {
+/** The findings about unreachable stores, leaders and replica counts. `outdated` stores have their own finding. */
+function availabilityOf(state: ClusterState, outdated: ReadonlySet<StoreId>): Availability {
   const { map, stores, leaderless, driver } = state
   const missing = stores.filter(({ answers }) => !answers).map(({ id }) => id)
   const present = new Set(stores.filter(({ answers }) => answers).map(({ id }) => id))
@@ -222,7 +239,8 @@ function availabilityOf(state: ClusterState): Availability {
   const unserved = leaderless.filter((id) => id !== PLACEMENT_SHARD)
   const short = underReplicated.filter((id) => !withoutLeader.has(id))
   const findings: FindingDocument[] = []
-  if (missing.length > 0) findings.push(unreachable(missing, outage, short.length > 0))
+  const silent = missing.filter((id) => !outdated.has(id))
+  if (silent.length > 0) findings.push(unreachable(silent, outage, short.length > 0))
   if (unserved.length > 0) {
     const message = `${leaderlessWords(unserved, map.shards.length)} and can be neither written nor read safely`
     findings.push(finding('shard-leaderless', 'shards', message, outage))

@@ -164,7 +164,7 @@ export class PeerReleases {
     return [...this.#processes].flatMap(([store, { release, isSupported }]) => {
       if (release === undefined || isSupported || this.#transport.lastFrameMs(store) < sinceMs) return []
       const detail = `${store} runs release ${shown(release)} and is ignored; the oldest supported is ${OLDEST_RELEASE}`
-      return { code: 'store-outdated', detail }
+      return { code: 'store-outdated', detail, peer: store }
     })
   }
 

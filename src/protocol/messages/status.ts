@@ -102,6 +102,8 @@ const condition = record({
       (ids = []) => ids,
     ),
   ),
+  /** The store that has the problem, if that is not the reporting one. */
+  peer: trailing(text),
 })
 /** A problem that only the process itself can observe. The health model turns it into a finding. */
 export type Condition = ValueOf<typeof condition>

@@ -98,6 +98,20 @@ test('one of three stores is down: everything is served, and every shard lacks a
   assert.deepEqual([missing, underReplicated], [['s-c'], [1, 2, 3]])
 })
 
+test('an outdated store counts as down, and is the subject of one finding', () => {
+  const state = stateOf(['abc', 'abc'], 'abc', [])
+  const conditions = [{ code: 'store-outdated', detail: 's-c runs release 0.6.0', peer: 's-c' }]
+  const stores = state.stores.map((store) => (store.id === 's-c' ? store : { ...store, conditions }))
+  const health = evaluateHealth({ ...state, stores })
+  const { findings, tolerance, next }: Pick<StatusDocument, 'findings' | 'tolerance' | 'next'> = health
+  assert.deepEqual(
+    findings?.map(({ code, subject }) => `${code} ${subject}`),
+    ['store-outdated s-c', 'under-replicated shards'],
+  )
+  assert.deepEqual([tolerance?.stores, health.missing, health.underReplicated], [0, ['s-c'], [1, 2, 3]])
+  assert.equal(next, FINDINGS['store-outdated'][1])
+})
+
 test('a lost store means fewer copies only until its replicas have been replaced', () => {
   const before = stateOf(['abd', 'abc'], 'abc', [])
   assert.match(evaluateHealth(before).next ?? '', /^Everything is served, with fewer copies\./)
