@@ -24,7 +24,7 @@ export async function checkReleases(options: NodeOptions & StorageOptions, share
   if (record?.release === VERSION) return shared
   const probeTransport = await shared.openProbeTransport()
   const known = [...bootstrap.stores, ...(record?.stores ?? []).map(({ store }) => store)]
-  const check = (): Promise<void> => refuseOutdatedStores(id, known, probeTransport, clock)
+  const check = (): Promise<void> => refuseOutdatedStores(id, known, probeTransport, clock, hasData)
   const opened = { ...shared, openProbeTransport: async () => probeTransport }
   const isBrokerDown = probeTransport.state !== 'open'
   if (isBrokerDown && !hasData) return { ...opened, checkReleases: check }
@@ -35,7 +35,7 @@ export async function checkReleases(options: NodeOptions & StorageOptions, share
       await sleep(clock, POLL_MS)
     }
     const isLoneFounder = !options.join && bootstrap.stores.join() === id
-    const awaitsReconnects = isBrokerDown || (shared.hostsBroker === true && (hasData || isLoneFounder))
+    const awaitsReconnects = isBrokerDown || (shared.hostsBroker === true && !hasData && isLoneFounder)
     await untilConnected(clock, probeTransport, awaitsReconnects)
     await check()
     return { ...opened, hostsBroker: shared.hostsBroker === true && !awaitsReconnects }

@@ -39,6 +39,9 @@ const UNRESPONSIVE_MS = 2_000
 /** The wait for pings is twice the longest supported round trip, in steps, so that one pause cannot use it up. */
 const PING_STEPS = 8
 const PING_STEP_MS = 50
+/** Every release redials a broker within 400 ms. The rest is for the handshake on a busy host. */
+const RECONNECT_MS = 2_000
+const RECONNECT_POLL_MS = 50
 const QUERY_TIMEOUT_MS = 1_000
 const QUERY_PAUSE_MS = 250
 /** An outdated store is reported for this long after its last frame. */
@@ -74,13 +77,18 @@ function requireSupported(self: StoreId, releases: Iterable<readonly [StoreId, s
 /**
  * Asks the `known` stores, or if none runs those that respond to a ping, and then the stores of their shard maps.
  * Rejects with IdentityError if one is outdated.
+ *
+ * A running store is absent until it has reconnected to a restarted broker, and a client cannot tell the broker's age.
+ * With `awaitsAbsent`, each store therefore has `RECONNECT_MS` to appear.
  */
 export async function refuseOutdatedStores(
   self: StoreId,
   known: readonly StoreId[],
   probeTransport: Transport,
   clock: Clock,
+  awaitsAbsent: boolean,
 ): Promise<void> {
+  const untilMs = clock.nowMs() + (awaitsAbsent ? RECONNECT_MS : 0)
   const asked = new Set([self])
   const releases = new Map<StoreId, string>()
   const ask = async (store: StoreId): Promise<void> => {
@@ -88,7 +96,11 @@ export async function refuseOutdatedStores(
     asked.add(store)
     const call = async (request: Request): Promise<Reply | undefined> =>
       (await queryStore({ clock, probeTransport }, store, UNRESPONSIVE_MS, [request]))?.[0]
-    const release = await askRelease(call)
+    let release = await askRelease(call)
+    while (release === undefined && clock.nowMs() < untilMs) {
+      await sleep(clock, RECONNECT_POLL_MS)
+      release = await askRelease(call)
+    }
     if (release === undefined) return
     releases.set(store, release)
     const map = await call({ kind: 'map', since: 0 })

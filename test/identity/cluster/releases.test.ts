@@ -1,9 +1,11 @@
 /** Stores of other releases, imitated by transports that answer a few requests. */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { mkdirSync } from 'node:fs'
+import path from 'node:path'
+import { type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type EventRecord, SeededRandom, silentEvents } from '../../../src/base/index.ts'
-import { refuseOutdatedStores } from '../../../src/identity/index.ts'
+import { checkReleases } from '../../../src/node/release-check.ts'
 import {
   BEACON_TOPICS,
   decodeBeacon,
@@ -12,10 +14,12 @@ import {
   encodeRequest,
   type Reply,
 } from '../../../src/protocol/index.ts'
+import { LOG_DIRECTORY } from '../../../src/storage/index.ts'
 import { describeAll } from '../../../src/store/requests/describe.ts'
-import { systemClock as clock } from '../../../src/system/adapters.ts'
+import { systemClock as clock, uniqueName } from '../../../src/system/adapters.ts'
 import { VERSION } from '../../../src/system/index.ts'
 import { sessionForGeneration } from '../../../src/transport/index.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { conditionOf, ready, Site, type Started, stop, THREE } from './site.ts'
 
 const UNKNOWN_KIND = { code: 'INVALID_ARGUMENT', message: 'unknown kind', outcome: 'none', retryable: false } as const
@@ -47,8 +51,21 @@ function imitate(site: Site, { id, disk, store }: Started, version: string, isSu
   return { transport, received }
 }
 
-function checkStart(site: Site, known: readonly string[]): Promise<void> {
-  return refuseOutdatedStores('s1', known, site.connect('probe'), clock)
+function directoryWithData(t: TestContext): string {
+  const dir = temporaryDirectory(t)
+  mkdirSync(path.join(dir, LOG_DIRECTORY))
+  return dir
+}
+
+/** Without `dir`, the store has no data. */
+async function checkStart(site: Site, stores: readonly string[], dir?: string): Promise<void> {
+  const options = { id: 's1', clock, dir, bootstrap: { stores } } as Parameters<typeof checkReleases>[0]
+  const processInfo = { host: 's1', directory: dir ?? '', pid: 1, sinceMs: 0 }
+  await checkReleases(options, {
+    cluster: 'shop',
+    processInfo,
+    openProbeTransport: async () => site.connect(uniqueName()),
+  })
 }
 
 for (const [version, isSupported] of [
@@ -104,6 +121,24 @@ for (const [version, isSupported] of [
       await (isSupported ? checked : assert.rejects(checked, { code: 'STORE_MISMATCH', message: /s3 \(/ }))
     }))
 }
+
+test('a start with data is refused beside an outdated store that is still reconnecting', (t) =>
+  Site.run(async (site) => {
+    const [s1, s2, s3] = await site.startAll(['s1', 's2', 's3'])
+    await stop(s1, s2, s3)
+    clock.after(1_500, () => imitate(site, s3, '0.6.0', false))
+    await assert.rejects(checkStart(site, THREE, directoryWithData(t)), { code: 'STORE_MISMATCH' })
+  }))
+
+test('a start waits for no store if it has no data, knows no other, or has heard from all', (t) =>
+  Site.run(async (site) => {
+    const isPrompt = (check: Promise<void>) => Promise.race([check.then(() => true), sleep(1_000, false)])
+    assert.equal(await isPrompt(checkStart(site, THREE)), true)
+    assert.equal(await isPrompt(checkStart(site, ['s1'], directoryWithData(t))), true)
+    const [s1] = await site.startAll(['s1', 's2', 's3'])
+    await stop(s1)
+    assert.equal(await isPrompt(checkStart(site, THREE, directoryWithData(t))), true)
+  }))
 
 test('an outdated store that only responds to pings refuses a start, and prevents a bootstrap', () =>
   Site.run(async (site) => {
