@@ -76,9 +76,10 @@ export function isFromOlderStore({ code, reason }: ErrorValue): boolean {
 
 /**
  * Rejects a request that only an unsupported client sends. It has no `reason`, because `upgrade-required` blames the
- * store. A store must use NOT_READY, since routers take INVALID_ARGUMENT for the rejection of an outdated store.
+ * store. A store must use OVERLOADED, the only code at which the snapshots of those clients both stop and keep the
+ * message: they take INVALID_ARGUMENT for the rejection of an outdated store, and retry the others.
  */
-export function clientTooOld(code: 'INVALID_ARGUMENT' | 'NOT_READY', description: string): ErrorValue {
+export function clientTooOld(code: 'INVALID_ARGUMENT' | 'OVERLOADED', description: string): ErrorValue {
   const hint = `This release serves clients from ${OLDEST_RELEASE}.`
   return errorValue(code, `${description}; upgrade this client`, { hint, retryable: false })
 }

@@ -169,7 +169,7 @@ export class PinnedViews implements StoreService {
   /** Responds once these shards can reach a write barrier quickly, and keeps rejecting transactions until the pin. */
   drain(call: Call, replicas: readonly Replica[], round: number | undefined): void {
     if (round === undefined)
-      respondWithError(call, clientTooOld('NOT_READY', 'a snapshot of several stores must be admitted first'))
+      respondWithError(call, clientTooOld('OVERLOADED', 'a snapshot of several stores must be admitted first'))
     else if (replicas.every(({ machine }) => machine.transactionStep === undefined)) call.respond({ kind: 'done' })
     else {
       const limitMs = this.#pacer.drainLimitMs(replicas)

@@ -181,7 +181,7 @@ test('a drain that was not admitted tells its client to upgrade, and blocks noth
     const { store, shards } = leaders[0] ?? assert.fail()
     const reply = await cluster.ask(store, { kind: 'drain', shards })
     assert(reply.kind === 'error', 'the drain must be rejected')
-    assert.deepEqual([reply.error.code, reply.error.reason], ['NOT_READY', undefined])
+    assert.deepEqual([reply.error.code, reply.error.retryable, reply.error.reason], ['OVERLOADED', false, undefined])
     assert.match(reply.error.message, /upgrade this client$/)
     assert.equal((await cluster.leader(shards[0]?.shard ?? assert.fail())).barrier, undefined)
   }))
