@@ -98,17 +98,21 @@ export class DiskMonitor implements StoreService {
     void this.#measure()
   }
 
-  async #measure(): Promise<void> {
+  /** `expectedBytes` is the presumed free space. If that is ample, the engine only bounds its pending compaction. */
+  async #measure(expectedBytes = this.dataFigures?.availableBytes ?? Number.POSITIVE_INFINITY): Promise<void> {
     const { diskSpace, clock, data } = this.#options
     if (diskSpace === undefined) return
     this.#timer = undefined
     // A compaction or a view may start or end during the measurement.
     const { compactingBytes } = data
     // Before the disk. In the other order, the output of a compaction that ends in between would count twice.
-    const pendingBytes = await data.pendingCompactionBytes(this.dataFigures?.availableBytes ?? Number.POSITIVE_INFINITY)
+    const pendingBytes = await data.pendingCompactionBytes(expectedBytes)
     const viewBytes = this.#viewBytes()
     const space = await diskSpace()
     if (this.#stopped) return
+    // On a disk with far less room than presumed, that bound could reject writes for which there is room.
+    const availableBytes = (space?.dataDisk ?? space)?.availableBytes ?? expectedBytes
+    if (availableBytes < Math.min(expectedBytes / 2, 2 * pendingBytes)) return await this.#measure(availableBytes)
     this.#timer = clock.after(alignedDelayMs(clock, INTERVAL_MS), () => void this.#measure())
     // A failed measurement keeps the previous state.
     if (space === undefined) return

@@ -227,6 +227,20 @@ test('a full store catches up on deletes while writes continue', async () => {
   })
 })
 
+test('a sudden loss of free space rejects no write for a compaction that still has room', async (t) => {
+  const disks = new Disks()
+  await TestCluster.with({ ...disks.options, stores: 1 }, async (cluster) => {
+    const { options, disk } = cluster.store('s1')
+    // LevelDB returns an upper bound if the disk has ample room for it.
+    t.mock.method(options.data, 'pendingCompactionBytes', async (free: number) => (free > 8 * GiB ? 2 * GiB : MiB))
+    await poll('a measurement', WAIT_MS, () => disk.figures !== undefined)
+    disks.set(2 * GiB, 's1')
+    await poll('the next measurement', WAIT_MS, () => disk.figures?.availableBytes === 2 * GiB)
+    await cluster.client.put('a', '')
+    assert(!disks.events.some(({ type }) => type === 'disk_reserve_reached'), 'the disk was never full')
+  })
+})
+
 test('a rejection above the reserve names the pending compaction, and advises a retry', async (t) => {
   const disks = new Disks()
   await TestCluster.with({ ...disks.options, stores: 1 }, async (cluster) => {
