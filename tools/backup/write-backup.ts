@@ -58,8 +58,6 @@ const SETTLE_MS = 5_000
 /** Smaller changes may be errors of the estimates. */
 const SHRUNK_SHARE = 0.99
 
-/** Read at the start, because another release may be installed later. */
-
 export interface BackupOptions extends CopyOptions {
   readonly folder: Storage
   /** The caller verifies it before anything is deleted. */
