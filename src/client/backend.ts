@@ -4,7 +4,7 @@ import type { Key } from '../../shard-map/index.ts'
 import type { KvOperation } from '../machine/index.ts'
 import type { OperationName } from '../protocol/coordination/index.ts'
 import type { Consistency, MachineCommand } from '../protocol/index.ts'
-import type { TxnRequest, WatchRequest } from '../router/index.ts'
+import type { TxnRequest, WatchRequest, WriteCallOptions } from '../router/index.ts'
 import type { AdminRequest } from './admin/index.ts'
 import type { BatchResult, EntryOf, OwnedBytes, TxnResult, WatchEvent } from './types.ts'
 
@@ -16,6 +16,8 @@ export interface CallContext {
   readonly consistency: Consistency
   readonly idempotencyKey: string | undefined
 }
+
+export type CommitOptions = Pick<WriteCallOptions, 'revisions' | 'turn'>
 
 export type Operation<Kind extends KvOperation['kind']> = Extract<KvOperation, { readonly kind: Kind }>
 
@@ -52,7 +54,7 @@ export interface Backend extends Reader {
   count(range: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<number>
   deleteRange(range: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<number>
   batch(operations: readonly KvOperation[], atomic: boolean, call: CallContext): Promise<BatchResult[]>
-  txn(request: TxnRequest, revisions: boolean | undefined, call: CallContext): Promise<TxnResult>
+  txn(request: TxnRequest, commit: CommitOptions, call: CallContext): Promise<TxnResult>
   execute(command: MachineCommand, call: CallContext): Promise<unknown>
   /** See `Router.coordinate`. */
   coordinate(name: OperationName, target: Key, fields: object, call: CallContext): Promise<object>

@@ -2,6 +2,7 @@
 
 import { Cancellation, EMPTY_BYTES, type KeyRange, LIMITS, present } from '../base/index.ts'
 import type { KvOperation } from '../machine/index.ts'
+import type { TurnRequest } from '../protocol/calls/index.ts'
 import { isQuery, isWaiting } from '../protocol/coordination/index.ts'
 import { clusterReplaced, FlotillaError, isClusterReplaced } from '../protocol/error-api/index.ts'
 import { type Admin, AdminApi } from './admin/index.ts'
@@ -172,16 +173,19 @@ export class BaseClient implements Client {
   }
 
   txn(request: TxnRequest, options?: TxnOptions): Promise<TxnResult> {
-    return this.#txn(false, request, options)
+    return this.#txn(request, options)
   }
 
-  async #txn(isBound: boolean, request: TxnRequest, options: TxnOptions = {}): Promise<TxnResult> {
+  async #txn(request: TxnRequest, options: TxnOptions = {}, turn?: TurnRequest): Promise<TxnResult> {
     this.#checkOpen()
     const parsed = toTxn(request)
     const call = this.#begin('txn', options, supportsIdempotencyKey(parsed))
+    const isBound = turn !== undefined
     const kind =
       isBound || hasRevisionCondition(parsed) ? 'bound' : writeKind([...parsed.whenTrue, ...parsed.whenFalse])
-    return await this.#send(kind, call, (backend, own) => backend.txn(parsed, options.revisions, own))
+    return await this.#send(kind, call, (backend, own) =>
+      backend.txn(parsed, { revisions: options.revisions, turn }, own),
+    )
   }
 
   async transact<T>(run: (tx: Tx) => Promise<T>, options: TransactOptions = {}): Promise<T> {
@@ -192,7 +196,7 @@ export class BaseClient implements Client {
       scan: this.scan.bind(this),
       // The revisions that it has read could recur in another cluster.
       txn: (...call) =>
-        backend === this.#backend ? this.#txn(true, ...call) : Promise.reject(new FlotillaError(clusterReplaced())),
+        backend === this.#backend ? this.#txn(...call) : Promise.reject(new FlotillaError(clusterReplaced())),
     }
     return await transact(client, present(this.#world, 'the clock of this client'), run, options, this.#closed)
   }
@@ -276,7 +280,7 @@ export class BaseClient implements Client {
   async #fenced(whenTrue: readonly KvOperation[], lock: Lock, call: CallContext): Promise<TxnResult['results']> {
     const { key, revision } = leaseOf(lock)
     const conditions = [{ kind: 'revision', key: toKey(key), revision } as const]
-    const { succeeded, results } = await this.#backend.txn({ conditions, whenTrue, whenFalse: [] }, undefined, call)
+    const { succeeded, results } = await this.#backend.txn({ conditions, whenTrue, whenFalse: [] }, {}, call)
     if (!succeeded) throw leaseLost()
     return results
   }

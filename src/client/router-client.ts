@@ -17,7 +17,15 @@ import type {
   WriteCallOptions,
 } from '../router/index.ts'
 import type { SendAdmin } from './admin/index.ts'
-import type { Backend, CallContext, OpenBackend, Operation, ScanRange, SnapshotReader } from './backend.ts'
+import type {
+  Backend,
+  CallContext,
+  CommitOptions,
+  OpenBackend,
+  Operation,
+  ScanRange,
+  SnapshotReader,
+} from './backend.ts'
 import { BaseClient } from './base-client.ts'
 import { entryOf, ownBytes, withStaleness } from './entries.ts'
 import { type ClientTracing, type ObservedCall, tracedCall } from './request-trace.ts'
@@ -171,11 +179,11 @@ class RouterBackend implements Backend {
     )
   }
 
-  txn(request: TxnRequest, revisions: boolean | undefined, call: CallContext): Promise<TxnResult> {
+  txn(request: TxnRequest, { revisions, turn }: CommitOptions, call: CallContext): Promise<TxnResult> {
     return this.#call(
       'txn',
       call,
-      (options) => this.#router.txn(request, extended(options, { revisions })),
+      (options) => this.#router.txn(request, extended(options, { revisions, turn })),
       ({ succeeded, results }) => ({ succeeded, results: results.map(fromResult) }),
     )
   }

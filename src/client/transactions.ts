@@ -1,9 +1,10 @@
 /**
  * Interactive transactions with optimistic concurrency control, built on the public client API. Reads take no locks,
- * and writes are buffered. The commit is one `txn` that validates the read set; on a conflict the function is retried
- * with backoff.
+ * and writes are buffered. The commit is one `txn` that validates the read set; after a conflict, the function runs
+ * again when the leaders give it a turn.
  */
 import { type CancelSignal, LIMITS, type Random, sleep } from '../base/index.ts'
+import type { TurnRequest } from '../protocol/calls/index.ts'
 import { FlotillaError } from '../protocol/error-api/index.ts'
 import { clientClosed, invalidArgument, transient } from './arguments.ts'
 import { ConflictBackoff } from './conflict-backoff.ts'
@@ -12,7 +13,7 @@ import type { LocksOptions } from './locking/locks.ts'
 import { throwIfAborted, toCallOptions } from './options.ts'
 import { currentSample } from './read-set-sample.ts'
 import { Attempt } from './transaction-attempt.ts'
-import type { Client, Lock, RequestOptions, TransactOptions, Tx, TxnRequest } from './types.ts'
+import type { Client, Lock, RequestOptions, TransactOptions, Tx, TxnOptions, TxnRequest, TxnResult } from './types.ts'
 
 /** The time, randomness and identity that locks and transactions need. */
 export interface ClientWorld extends LocksOptions {
@@ -22,7 +23,9 @@ export interface ClientWorld extends LocksOptions {
 /** Marks an attempt whose read set failed validation. */
 const CONFLICT = Symbol('changed')
 
-export type TxClient = Pick<Client, 'batch' | 'scan' | 'txn'>
+export interface TxClient extends Pick<Client, 'batch' | 'scan'> {
+  txn(request: TxnRequest, options: TxnOptions, turn: TurnRequest): Promise<TxnResult>
+}
 
 /** See `Client.transact`. `closed` ends a call that is between attempts. */
 export async function transact<T>(
@@ -44,7 +47,13 @@ export async function transact<T>(
     throwIfAborted(options.signal)
     if (closed?.aborted === true) throw clientClosed()
   }
+  const id = random.below(2 ** 32)
+  let firstCommitMs: number | undefined
   let runMs = 0
+  const commit = (txn: TxnRequest): Promise<TxnResult> => {
+    firstCommitMs ??= clock.nowMs()
+    return client.txn(txn, { ...left(), revisions: false }, { id, ageMs: clock.nowMs() - firstCommitMs, runMs })
+  }
   const timedRun = async (tx: Tx): Promise<T> => {
     const startedMs = clock.nowMs()
     try {
@@ -56,7 +65,7 @@ export async function transact<T>(
   for (let attempt = 1; ; attempt++) {
     const leftBeforeMs = deadlineMs - clock.nowMs()
     const tx = new Attempt(client, left, world)
-    const result = await runAttempt(client, tx, timedRun, left, ifHolding)
+    const result = await runAttempt(tx, timedRun, commit, ifHolding)
     if (result !== CONFLICT) return result
     if (attempt === attempts) throw conflictError(attempt)
     const leftMs = deadlineMs - clock.nowMs()
@@ -72,15 +81,14 @@ export async function transact<T>(
 }
 
 async function runAttempt<T>(
-  client: TxClient,
   tx: Attempt,
   run: (tx: Tx) => Promise<T>,
-  options: () => RequestOptions,
+  commit: (request: TxnRequest) => Promise<TxnResult>,
   lock: Lock | undefined,
 ): Promise<T | typeof CONFLICT> {
   const send = async (request: TxnRequest): Promise<boolean> => {
     try {
-      return (await client.txn(request, { ...options(), revisions: false })).succeeded
+      return (await commit(request)).succeeded
     } catch (error) {
       // The router gave up waiting for the locks of other transactions.
       if (error instanceof FlotillaError && error.code === 'TRANSACTION_CONFLICT' && error.outcome === 'none')

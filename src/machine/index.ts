@@ -31,9 +31,9 @@ export {
   writeRangeResult,
   writeWireResults,
 } from './kv/result-codec.ts'
+export { type Access, accessOf, blockingLocks, excludes, invalidates, NO_ACCESS } from './kv/txn/access.ts'
 export { isInvalidated } from './kv/txn/early-validation.ts'
 export { holderBytes, readHolder, writeHolder } from './kv/txn/lock-codec.ts'
-export { type Access, writeAccess } from './kv/txn/lock-conflicts.ts'
 export type { LockConflict, LockTable } from './kv/txn/lock-table.ts'
 export {
   ATTEMPT_ID_CHARS,

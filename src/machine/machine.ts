@@ -83,8 +83,6 @@ export interface StateMachine<Result = unknown> {
   readonly clockMs?: number
   /** The locks of cross-shard transactions, which reads must respect. Undefined if there are none. */
   readonly locks?: LockTable | undefined
-  /** The keys and ranges that `command` would lock, if it is a prepare. */
-  lockedBy?(command: Uint8Array): Comparison | undefined
   /** Whether `command` must pass through `stamped`. Inspects only its header. */
   needsTime?(command: Uint8Array): boolean
   /**
@@ -92,7 +90,7 @@ export interface StateMachine<Result = unknown> {
    * method is absent, all commands are allowed.
    */
   grows?(command: Uint8Array): boolean
-  /** The command's step in two-phase commit, if any. Called only while a cross-shard snapshot is being taken. */
+  /** The command's step in two-phase commit, if any. Inspects only its header. */
   transactionStep?(command: Uint8Array): TransactionStep | undefined
   /** The command's read and write sets, for early validation. Called only under recent contention. */
   comparison?(command: Uint8Array): Comparison | undefined

@@ -67,7 +67,7 @@ export {
   type RebuildStep,
   type ReplicaHash,
 } from './messages/consistency.ts'
-export type { Consistency, Found, QueueTicket, RequestedShard, RequestTiming, Voucher } from './messages/data.ts'
+export type { Consistency, Found, RequestedShard, RequestTiming, Ticket, Voucher } from './messages/data.ts'
 export { type DeleteOrigin, isRenewal, ORIGIN_CHARS_MAX } from './messages/data.ts'
 export {
   ANY_STORE,

@@ -36,8 +36,18 @@ const BOUND_BYTES_MAX = LIMITS.keyBytesMax + 1
 const EXTENDED = 0x80
 /** The extensions that each kind accepts, besides `revocation`. A decoder ignores the others. */
 const EXTENSIONS_OF: Partial<Record<Request['kind'], readonly (keyof Extensions)[]>> = {
-  write: ['trace', 'withPlace', 'isDeferrable', 'usesReserve', 'origin', 'isControl', 'tokenName', 'isOverdue'],
-  get: ['trace', 'voucher', 'withTtls', 'precedence'],
+  write: [
+    'trace',
+    'withPlace',
+    'isDeferrable',
+    'usesReserve',
+    'origin',
+    'isControl',
+    'tokenName',
+    'isOverdue',
+    'ticket',
+  ],
+  get: ['trace', 'voucher', 'withTtls'],
   scan: ['trace', 'voucher', 'withTtls', 'countOnly'],
 }
 
@@ -138,17 +148,12 @@ export function decodeRequest(bytes: Uint8Array): Decoded<Request> {
   if (!request.ok) return request
   const { value } = request
   if (!isLinearizableRead(value)) extensions.voucher = undefined
-  if (value.kind === 'get' && !ofOneKey(value)) extensions.precedence = undefined
   // The request is not shared yet, so it is extended in place.
   const open = value as Partial<Record<keyof Extensions, unknown>>
   for (const name of EXTENSIONS_OF[value.kind] ?? NONE)
     if (extensions[name] !== undefined) open[name] = extensions[name]
   if (extensions.revocation !== undefined) open.revocation = extensions.revocation
   return request
-}
-
-function ofOneKey({ keys, consistency }: Request & { readonly kind: 'get' }): boolean {
-  return keys.length === 1 && consistency === 'linearizable'
 }
 
 function decodeFields(reader: ByteReader, code: number): Decoded<Request> {

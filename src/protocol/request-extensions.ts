@@ -10,7 +10,6 @@
  *   2    14      read voucher: 6 replica, 8 term
  *   3    4       number of reads that the vouching follower served itself
  *   4    0       return remaining TTLs
- *   5    14      hot-key wait queue ticket of a get: 6 transaction id, 8 revision
  *   6    0       return the resume key of a range delete
  *   7    0       the write may be deferred until the store's next write
  *   8    0       a scan may return only its last item and the number of others
@@ -18,14 +17,16 @@
  *   10   any     the start of the whole range delete; tags 11 to 15 hold the other `ORIGIN_FIELDS`
  *   20   0       the write is control traffic
  *   21   any     the name of the writer's access token
- *   22   0       the prepare is admitted even if it blocks a request that has priority
- *   32   4       milliseconds until the deadline of the ticket's transaction
+ *   22   0       no reservation holds back this step of two-phase commit
  *   33   8       the latest revocation in the list that holds the caller's stored token; on any kind of request
+ *   34   23      ticket: 4 id, 1 returning, 6 start time, 4 age, 4 remaining time, 4 expected work
+ *
+ * Tags 5 and 32 are retired.
  */
 import { bytesToLatin1, type TraceContext } from '../base/index.ts'
 import { ByteReader, type ByteWriter } from '../machine/index.ts'
 import { readTraceContext, TRACE_CONTEXT_BYTES, writeTraceContext } from './encoding/trace-context-codec.ts'
-import type { QueueTicket, Voucher } from './messages/data.ts'
+import type { Ticket, Voucher } from './messages/data.ts'
 import { type DeleteOrigin, ORIGIN_CHARS_MAX, ORIGIN_FIELDS } from './messages/data.ts'
 
 const LENGTH_BYTES = 2
@@ -35,14 +36,12 @@ const TAG_VOUCHER = 2
 const VOUCHER_BYTES = 14
 const TAG_UNSEEN = 3
 const UNSEEN_BYTES = 4
-const TAG_QUEUE_TICKET = 5
-const QUEUE_TICKET_BYTES = 14
 const TAG_ORIGIN = 10
 const TAG_TOKEN = 21
-const TAG_REMAINING = 32
-const REMAINING_BYTES = 4
 const TAG_REVOCATION = 33
 const REVOCATION_BYTES = 8
+const TAG_TICKET = 34
+const TICKET_BYTES = 23
 const TAG_ESSENTIAL = 0x80
 /** The extensions without a value. */
 const FLAGS = [
@@ -58,7 +57,7 @@ const FLAGS = [
 export interface Extensions extends Partial<Record<(typeof FLAGS)[number]['name'], boolean | undefined>> {
   trace?: TraceContext | undefined
   voucher?: Voucher | undefined
-  precedence?: QueueTicket | undefined
+  ticket?: Ticket | undefined
   tokenName?: string | undefined
   origin?: DeleteOrigin | undefined
   revocation?: number | undefined
@@ -66,13 +65,12 @@ export interface Extensions extends Partial<Record<(typeof FLAGS)[number]['name'
 
 /** The encoded size, or 0 without extensions. The voucher is separate, because it is added when a read is sent. */
 export function extensionBytes(extensions: Extensions, voucher: Voucher | undefined): number {
-  const { trace, precedence, origin, tokenName, revocation } = extensions
+  const { trace, ticket, origin, tokenName, revocation } = extensions
   let bytes =
     (trace === undefined ? 0 : ITEM_HEADER_BYTES + TRACE_CONTEXT_BYTES) +
     (voucher === undefined ? 0 : ITEM_HEADER_BYTES + VOUCHER_BYTES) +
     (voucher?.unseen === undefined ? 0 : ITEM_HEADER_BYTES + UNSEEN_BYTES) +
-    (precedence === undefined ? 0 : ITEM_HEADER_BYTES + QUEUE_TICKET_BYTES) +
-    (precedence?.remainingMs === undefined ? 0 : ITEM_HEADER_BYTES + REMAINING_BYTES) +
+    (ticket === undefined ? 0 : ITEM_HEADER_BYTES + TICKET_BYTES) +
     (tokenName === undefined ? 0 : ITEM_HEADER_BYTES + tokenName.length) +
     (revocation === undefined ? 0 : ITEM_HEADER_BYTES + REVOCATION_BYTES) +
     (origin === undefined ? 0 : originBytes(origin))
@@ -81,15 +79,13 @@ export function extensionBytes(extensions: Extensions, voucher: Voucher | undefi
 }
 
 export function writeExtensions(writer: ByteWriter, extensions: Extensions, voucher: Voucher | undefined): ByteWriter {
-  const { trace, precedence, origin, tokenName, revocation } = extensions
+  const { trace, ticket, origin, tokenName, revocation } = extensions
   writer.u16(extensionBytes(extensions, voucher) - LENGTH_BYTES)
   if (trace !== undefined) writeTraceContext(writer.u8(TAG_TRACE).u8(TRACE_CONTEXT_BYTES), trace)
   if (voucher !== undefined) writer.u8(TAG_VOUCHER).u8(VOUCHER_BYTES).u48(voucher.replica).u53(voucher.term)
   if (voucher?.unseen !== undefined) writer.u8(TAG_UNSEEN).u8(UNSEEN_BYTES).u32(voucher.unseen)
   for (const { tag, name } of FLAGS) if (extensions[name] === true) writer.u8(tag).u8(0)
-  if (precedence !== undefined)
-    writer.u8(TAG_QUEUE_TICKET).u8(QUEUE_TICKET_BYTES).u48(precedence.name).u53(precedence.revision)
-  if (precedence?.remainingMs !== undefined) writer.u8(TAG_REMAINING).u8(REMAINING_BYTES).u32(precedence.remainingMs)
+  if (ticket !== undefined) writeTicket(writer.u8(TAG_TICKET).u8(TICKET_BYTES), ticket)
   if (origin !== undefined) for (const [tag, text] of originItems(origin)) writer.u8(tag).u8(text.length).latin1(text)
   if (tokenName !== undefined) writer.u8(TAG_TOKEN).u8(tokenName.length).latin1(tokenName)
   if (revocation !== undefined) writer.u8(TAG_REVOCATION).u8(REVOCATION_BYTES).u53(revocation)
@@ -120,10 +116,7 @@ export function readExtensions(reader: ByteReader): Extensions | string {
     if (tag === TAG_TRACE && bytes.length === TRACE_CONTEXT_BYTES) found.trace = readTraceContext(new ByteReader(bytes))
     if (tag === TAG_VOUCHER && bytes.length === VOUCHER_BYTES) found.voucher = readVoucher(new ByteReader(bytes))
     if (tag === TAG_UNSEEN && bytes.length === UNSEEN_BYTES) unseen = new ByteReader(bytes).u32()
-    if (tag === TAG_QUEUE_TICKET && bytes.length === QUEUE_TICKET_BYTES)
-      found.precedence = readQueueTicket(new ByteReader(bytes))
-    if (tag === TAG_REMAINING && bytes.length === REMAINING_BYTES && found.precedence !== undefined)
-      found.precedence = { ...found.precedence, remainingMs: new ByteReader(bytes).u32() }
+    if (tag === TAG_TICKET && bytes.length === TICKET_BYTES) found.ticket = readTicket(new ByteReader(bytes))
     if (tag === TAG_REVOCATION && bytes.length === REVOCATION_BYTES) found.revocation = new ByteReader(bytes).u53()
     if (tag === TAG_TOKEN) found.tokenName = bytesToLatin1(bytes)
     if (bytes.length === 0) for (const flag of FLAGS) if (flag.tag === tag) found[flag.name] = true
@@ -142,8 +135,11 @@ function readVoucher(reader: ByteReader): Voucher | undefined {
   return reader.failed ? undefined : { replica, term }
 }
 
-function readQueueTicket(reader: ByteReader): QueueTicket | undefined {
-  const name = reader.u48()
-  const revision = reader.u53()
-  return reader.failed ? undefined : { name, revision }
+function writeTicket(writer: ByteWriter, { id, isReturning, startedMs, ageMs, remainingMs, workMs }: Ticket): void {
+  writer.u32(id).flag(isReturning).u48(startedMs).u32(ageMs).u32(remainingMs).u32(workMs)
+}
+
+function readTicket(reader: ByteReader): Ticket {
+  const [id, isReturning, startedMs] = [reader.u32(), reader.flag(), reader.u48()]
+  return { id, isReturning, startedMs, ageMs: reader.u32(), remainingMs: reader.u32(), workMs: reader.u32() }
 }

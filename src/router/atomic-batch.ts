@@ -14,9 +14,6 @@ import { storedResults } from './transactions/stored-results.ts'
 import type { AdminRouter, BatchItemResponse, CallOptions, Router } from './types.ts'
 import { asBatchItem, crossShard, writeRequest } from './write-shapes.ts'
 
-/** The limit on retries after concurrent writes invalidate the reads. */
-const READS_MAX = 10
-
 export interface AtomicBatch {
   /** Must include at least one write. */
   readonly operations: readonly KvOperation[]
@@ -52,14 +49,18 @@ async function crossShardBatch(
   // A failed read must not hide that an earlier request with this idempotency key committed.
   const before = await findStoredResults()
   if (before !== undefined) return { results: before, isDeduplicated: true }
-  for (let reads = 1; ; reads++) {
+  const { clock, random } = context
+  const [id, startedMs] = [random.below(2 ** 32), clock.nowMs()]
+  for (;;) {
+    const readMs = clock.nowMs()
     const left = until(context, options, deadlineMs)
     const found = keys.length === 0 ? [] : await router.getMany(keys, extended(left, { consistency: 'linearizable' }))
     const checks = keys.map((key, i) => ({ key, revision: found[i]?.revision ?? 0 }))
+    const turn = { id, ageMs: clock.nowMs() - startedMs, runMs: clock.nowMs() - readMs }
     try {
       const response = await commitCrossShard(context, {
         transaction: { checks, ranges: [], operations: writes },
-        options,
+        options: extended(options, { turn }),
         deadlineMs,
         retry,
         wantsRevisions: true,
@@ -73,7 +74,7 @@ async function crossShardBatch(
       // Only an invalidated read has an index; lock conflicts do not.
       const isOutdated =
         error instanceof FlotillaError && error.code === 'TRANSACTION_CONFLICT' && error.index !== undefined
-      if (!isOutdated || reads >= READS_MAX || context.clock.nowMs() >= deadlineMs) throw error
+      if (!isOutdated || clock.nowMs() >= deadlineMs) throw error
     }
   }
 }

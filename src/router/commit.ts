@@ -1,7 +1,7 @@
 /** Commits a transaction: with one command if its keys are in one shard, otherwise by two-phase commit. */
 
 import type { Key, Shard } from '../../shard-map/index.ts'
-import { rangeContains } from '../base/index.ts'
+import { extended, rangeContains } from '../base/index.ts'
 import type { KvIdempotency } from '../machine/index.ts'
 import { FlotillaError } from '../protocol/index.ts'
 import type { IdempotentRetry } from './idempotent-retry.ts'
@@ -10,7 +10,9 @@ import type { CallTarget } from './routed-call.ts'
 import type { RoutingContext } from './routing-context.ts'
 import { atomicResults, sendWholeWrite } from './single-shard-write.ts'
 import { commitCrossShard } from './transactions/cross-shard-commit.ts'
+import { partitionTransaction } from './transactions/partition.ts'
 import { storedResults } from './transactions/stored-results.ts'
+import { Turns } from './transactions/turns.ts'
 import type { AdminRouter, CommitRequest, CommitResponse, WriteCallOptions } from './types.ts'
 import { requestOf, severalShards } from './write-shapes.ts'
 
@@ -46,9 +48,10 @@ async function commitWhenMapIsKnown(
 function commitInOneShard(context: RoutingContext, primaryKey: Key, work: Commit): Promise<CommitResponse> {
   const { request, options } = work
   const deadlineMs = deadlineOf(context, options)
+  const turns = options.turn && new Turns(context, options, deadlineMs)
   const target: CallTarget<'write'> = {
     shard: () => context.cache.locate(primaryKey),
-    request: (shard) => crossShardErrorOf(shard, request) ?? transactionRequest(shard, request, undefined),
+    request: (shard) => crossShardErrorOf(shard, request) ?? transactionRequest(shard, request, undefined, turns),
     isRead: false,
     anyReplica: false,
     retry: undefined,
@@ -73,16 +76,22 @@ async function commitIdempotent(
 ): Promise<CommitResponse> {
   const { request, options, retry } = work
   const deadlineMs = deadlineOf(context, options)
+  const turns = options.turn && new Turns(context, options, deadlineMs)
   const response = await unlessCrossShard(
     sendWholeWrite(context, admin, {
       primaryKey,
       crossShardError: (shard) => crossShardErrorOf(shard, request),
-      request: (shard, once) => transactionRequest(shard, request, once),
+      request: (shard, once) => transactionRequest(shard, request, once, turns),
       options,
       retry,
     }),
   )
   if (response === undefined) return await commitInSeveralShards(context, primaryKey, work, deadlineMs)
+  // The leader cannot delay this conflict, because an idempotent request is repeated if its response takes long.
+  if (turns !== undefined && response.result.kind === 'conflict') {
+    const partitions = partitionTransaction(request, context.cache)
+    await turns.take(partitions, partitions[0], 0)
+  }
   return { results: atomicResults(response, retry) }
 }
 
@@ -109,8 +118,11 @@ function transactionRequest(
   shard: Shard,
   { checks, ranges, operations }: CommitRequest,
   once: KvIdempotency | undefined,
+  turns: Turns | undefined,
 ): ReturnType<typeof requestOf> {
-  return requestOf(shard, { kind: 'transaction', rangeEpoch: shard.epoch.range, checks, ranges, operations }, once)
+  const command = { kind: 'transaction', rangeEpoch: shard.epoch.range, checks, ranges, operations } as const
+  const request = requestOf(shard, command, once)
+  return turns === undefined ? request : extended(request, { ticket: turns.ticket() })
 }
 
 /** Resolves to undefined if the request had no effect because its keys span shards. */

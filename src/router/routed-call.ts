@@ -238,9 +238,7 @@ export class RoutedCall<Kind extends RequestKind> {
     const hint = this.#leaderHint
     this.#leaderHint = undefined
     if (hint !== undefined && !channel.isAbsent(hint)) return hint
-    // Only the leader has the hot-key wait queue.
-    const isForLeader = request.kind === 'get' && request.precedence !== undefined
-    const isFirstRead = this.#attempts === 0 && isLinearizableRead(request) && !isForLeader
+    const isFirstRead = this.#attempts === 0 && isLinearizableRead(request)
     const local = isFirstRead ? channel.readTarget(shard.id) : channel.leaderTarget(shard.id)
     if (local !== undefined) return local
     const known = cache.leaderOf(shard.id)
@@ -378,8 +376,8 @@ export class RoutedCall<Kind extends RequestKind> {
   }
 
   /** Doubles a timeout that has expired, or a slow shard would miss every attempt while the retries add to its load. */
-  #extendAttempts(): void {
-    if (this.#context.clock.nowMs() - this.account.sentMs >= this.#attemptMs) this.#attemptMs *= 2
+  #extendAttempts(share = 1): void {
+    if (this.#context.clock.nowMs() - this.account.sentMs >= share * this.#attemptMs) this.#attemptMs *= 2
   }
 
   /** Handles a `late` result: either the router's time estimate was wrong, or the write was delayed for minutes. */
@@ -445,6 +443,8 @@ export class RoutedCall<Kind extends RequestKind> {
           // outcome.
           cache.learnLeader(shard.id, error.leader ?? store)
           this.#leaderlessSinceMs = undefined
+          // A leader lets a request wait for half of its timeout, and a longer wait keeps its place.
+          this.#extendAttempts(1 / 2)
           this.#retryAfterBackoff()
           return
         }

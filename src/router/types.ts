@@ -9,6 +9,7 @@ import type {
   KvTransaction,
   ReceiptConflict,
 } from '../machine/index.ts'
+import type { TurnRequest } from '../protocol/calls/index.ts'
 import type { OperationName } from '../protocol/coordination/index.ts'
 import type {
   Change,
@@ -104,6 +105,8 @@ export interface WriteCallOptions extends CallOptions {
    * primary shard may report revision 0. Later requests for those keys wait for the locks as usual.
    */
   readonly revisions?: boolean | undefined
+  /** Set by a caller that runs its transaction again after a conflict. The conflict is then reported in its turn. */
+  readonly turn?: TurnRequest | undefined
 }
 
 /** The origin of a result, for response headers and diagnostics. */

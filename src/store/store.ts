@@ -303,6 +303,7 @@ export class Store implements RequestContext {
   #hooks(): LoopHooks {
     return {
       resume: (call) => this.#requests.handle(call),
+      resolveLock: (lock) => this.unfinished.lockResolver?.settle(lock),
       responded: (call) => this.budgets.pacer.onResponse(call),
       becameActive: () => this.#sweeps.becameActive(),
       leadershipChanged: (replica) => this.#leadershipChanged(replica),

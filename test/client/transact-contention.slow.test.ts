@@ -4,7 +4,6 @@ import { test } from 'node:test'
 import { LIMITS, present, SeededRandom } from '../../src/base/index.ts'
 import type { Tx } from '../../src/client/index.ts'
 import { RouterClient } from '../../src/client/router-client.ts'
-import { transact } from '../../src/client/transactions.ts'
 import { createRouter } from '../../src/router/index.ts'
 import { newClientWorld, systemClock } from '../../src/system/adapters.ts'
 import { openMemoryTransport } from '../../src/transport/index.ts'
@@ -78,12 +77,6 @@ test('no transfer among four accounts in different shards starves', async () => 
   })
 })
 
-/** Returns `transact` with reproducible pauses. */
-function seededTransact({ client }: TestCluster): (run: (tx: Tx) => Promise<void>) => Promise<void> {
-  const world = { ...newClientWorld(), random: new SeededRandom(1) }
-  return (run) => transact(client, world, run, {})
-}
-
 test('close interrupts the backoff of a function that overwrites its own read', async () => {
   await TestCluster.with({}, async (cluster) => {
     addLatency(cluster)
@@ -107,7 +100,6 @@ test('close interrupts the backoff of a function that overwrites its own read', 
 test('transactions that scan a prefix and add a key need fewer than three runs each', async () => {
   await TestCluster.with({}, async (cluster) => {
     addLatency(cluster)
-    const commit = seededTransact(cluster)
     let runs = 0
     const append = async (tx: Tx): Promise<void> => {
       runs++
@@ -115,7 +107,7 @@ test('transactions that scan a prefix and add a key need fewer than three runs e
       for await (const _ of tx.scan({ prefix: 'p/' })) count++
       tx.put(`p/${count}`, '')
     }
-    await Promise.all(Array.from({ length: 60 }, () => commit(append)))
+    await Promise.all(Array.from({ length: 60 }, () => cluster.client.transact(append)))
     assert.equal(await cluster.client.count({ prefix: 'p/' }), 60)
     assert.ok(runs < 180, `${runs} runs`)
   })

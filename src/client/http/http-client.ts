@@ -43,14 +43,14 @@ import {
   utf8Encode,
 } from '../../base/index.ts'
 import type { KvCondition, KvOperation } from '../../machine/index.ts'
-import type { AttachedRange } from '../../protocol/calls/index.ts'
+import { type AttachedRange, turnParameter } from '../../protocol/calls/index.ts'
 import { isQuery, routingKeyOf } from '../../protocol/coordination/index.ts'
 import { type ErrorValue, FlotillaError } from '../../protocol/error-api/index.ts'
 import type { MachineCommand } from '../../protocol/index.ts'
 import type { TxnRequest, WatchRequest } from '../../router/index.ts'
 import type { AdminRequest } from '../admin/index.ts'
 import { clientClosed } from '../arguments.ts'
-import type { Backend, CallContext, Operation, ScanRange, SnapshotReader } from '../backend.ts'
+import type { Backend, CallContext, CommitOptions, Operation, ScanRange, SnapshotReader } from '../backend.ts'
 import { BaseClient, type BaseClientOptions } from '../base-client.ts'
 import { withStaleness } from '../entries.ts'
 import type { BatchResult, EntryOf, OwnedBytes, TxnResult, WatchEvent } from '../types.ts'
@@ -273,10 +273,11 @@ export class HttpBackend implements Backend {
     )
   }
 
-  async txn(request: TxnRequest, revisions: boolean | undefined, call: CallContext): Promise<TxnResult> {
+  async txn(request: TxnRequest, { revisions, turn }: CommitOptions, call: CallContext): Promise<TxnResult> {
     const isWrite = [...request.whenTrue, ...request.whenFalse].some(({ kind }) => kind !== 'get')
     const headers = this.#attemptHeaders(isWrite, call)
     if (revisions === false) headers['flotilla-revisions'] = 'false'
+    if (turn !== undefined) headers['content-type'] = `application/json; ${turnParameter(turn)}`
     const routingKey = request.whenTrue[0]?.key
     const txn = extended(post('/txn', toJsonTxn(request), isWrite, headers), { acceptsBytes: true })
     const { response, lost } = await this.#send(txn, call, routingKey)

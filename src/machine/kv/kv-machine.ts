@@ -41,7 +41,7 @@ import { encodeState, readState } from './machine-state.ts'
 import { limitedBytesOf, OVERSIZED, valueKeysOf } from './read-limit.ts'
 import { recordExpiry } from './record.ts'
 import { forgetDue, RecordWriter } from './record-writer.ts'
-import { comparisonOf, lockedBy } from './txn/early-validation.ts'
+import { comparisonOf } from './txn/early-validation.ts'
 import { deletable, operationsConflict, transactionConflict } from './txn/lock-conflicts.ts'
 import type { LockSet } from './txn/lock-set.ts'
 import { clipLockSet, type LockConflict, LockTable } from './txn/lock-table.ts'
@@ -149,10 +149,6 @@ export class KvMachine implements StateMachine<KvResult> {
 
   comparison(command: Uint8Array): Comparison | undefined {
     return comparisonOf(command)
-  }
-
-  lockedBy(command: Uint8Array): Comparison | undefined {
-    return lockedBy(command)
   }
 
   grows(command: Uint8Array): boolean {

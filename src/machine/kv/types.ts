@@ -248,7 +248,7 @@ export interface KvRecord {
   readonly dueMs?: number
 }
 
-/** The read and write sets of a transaction, for early validation and conflict pacing. */
+/** The read and write sets of a transaction, for early validation. */
 export interface Comparison {
   readonly checks: readonly KvCheck[]
   readonly ranges: readonly KvRangeCheck[]

@@ -81,3 +81,25 @@ export function releaseIn(headers: Readonly<Record<string, unknown>>): string | 
   const isTagged = typeof tag === 'string' && tag.startsWith(RELEASE_TAG)
   return isTagged ? tag.slice(RELEASE_TAG.length).replaceAll('-', '.') : undefined
 }
+
+/**
+ * The request for a turn that `transact` adds to `POST /txn`: its id, its age and the duration of its last run. It is a
+ * parameter of `Content-Type`, because gateways of 0.7.0 skip that, and reject any other addition to a call.
+ */
+export interface TurnRequest {
+  /** Random, below 2^32, and the same for all runs. */
+  readonly id: number
+  /** The time since the first run ended. */
+  readonly ageMs: number
+  readonly runMs: number
+}
+
+export function turnParameter({ id, ageMs, runMs }: TurnRequest): string {
+  return `turn=${id}.${Math.round(ageMs)}.${Math.round(runMs)}`
+}
+
+/** A turn is advisory, so a malformed one is ignored. */
+export function turnOf(contentType: string | undefined): TurnRequest | undefined {
+  const [, id, ageMs, runMs] = /;\s*turn=(\d{1,10})\.(\d{1,6})\.(\d{1,6})\s*(?:;|$)/.exec(contentType ?? '') ?? []
+  return id === undefined ? undefined : { id: Number(id) % 2 ** 32, ageMs: Number(ageMs), runMs: Number(runMs) }
+}

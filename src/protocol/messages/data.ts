@@ -13,16 +13,20 @@ export const DATA_CODES = { write: 0, get: 1, scan: 2 } as const
 
 export type Consistency = 'linearizable' | 'stale'
 
-/**
- * Joins the wait queue of a hot key, with a single-key get. The transaction has read `revision` and wants to write
- * next. The leader responds when it is its turn or the key has changed. Revision 0 leaves the queue.
- */
-export interface QueueTicket {
-  /** Identifies the transaction in the queue. */
-  readonly name: number
-  readonly revision: number
-  /** The time until the transaction's deadline, which orders the queue. */
-  readonly remainingMs?: number
+/** A transaction's place among those that contend for its keys; see `src/store/contention/reservations.ts`. */
+export interface Ticket {
+  /** Random, and below 2^32. */
+  readonly id: number
+  /** Whether the caller uses the same id after a conflict, as `transact` does. */
+  readonly isReturning: boolean
+  /** When it first tried to commit, on the router's wall clock. */
+  readonly startedMs: number
+  /** The time since then, which reveals a wrong clock. */
+  readonly ageMs: number
+  /** The time until its deadline. */
+  readonly remainingMs: number
+  /** The time that it expects to need from the start of a turn until its next command arrives. */
+  readonly workMs: number
 }
 
 /**
@@ -57,7 +61,8 @@ export type DataRequest =
       readonly withPlace?: true | undefined
       /** No client waits for this write, so the leader may delay it for a few milliseconds to batch it. */
       readonly isDeferrable?: true | undefined
-      /** Several shards have rejected this transaction's prepares, so `LockPriority` admits this one. */
+      readonly ticket?: Ticket | undefined
+      /** The coordinator has used half of its time, so no reservation holds this step back. */
       readonly isOverdue?: true | undefined
       /** The leader admits the write at the disk reserve, like a delete. */
       readonly usesReserve?: boolean | undefined
@@ -76,7 +81,6 @@ export type DataRequest =
       readonly trace?: TraceContext
       readonly voucher?: Voucher
       readonly withTtls?: WithTtls
-      readonly precedence?: QueueTicket
     }
   | {
       readonly kind: 'scan'

@@ -8,6 +8,7 @@ import type { Key } from '../../../shard-map/index.ts'
 import { LIMITS } from '../../base/index.ts'
 import {
   bound,
+  bytes,
   checked,
   choice,
   count,
@@ -109,19 +110,45 @@ const VIEW_CHUNK = binaryReply<ViewChunkReply>('view-chunk', {
   }),
 })
 
+const TURN = reply('turn', {
+  code: 43,
+  fields: record({
+    /** The transaction has taken over an older one's turn, and is this much older from now on. */
+    gainedMs: count,
+    /** The position in the command of a read that is outdated. */
+    invalidated: orNull(count),
+  }),
+})
+
 const shards = flatList({ shard: count, rangeEpoch: count })
 
 const SNAPSHOT_REQUESTS = [
   /** Completes when these shards have little unflushed data and are due for a barrier. Blocks nothing. */
   request('admit-barrier', { code: 44, target: 'store', fields: record({ shards }), replies: [DONE] }),
-  /** Completes when the shard has no barrier, so that a rejected transaction can be retried. */
-  request('await-barrier', { code: 45, target: 'store', fields: record({ shard: count }), replies: [DONE] }),
+  /**
+   * Completes when a rejected transaction can be retried: the shard has no barrier, and it is the transaction's turn.
+   * A ticket without a command gives up the turn.
+   */
+  request('await-barrier', {
+    code: 45,
+    target: 'store',
+    fields: record({
+      shard: count,
+      ticket: gate(
+        record({ id: count, isReturning: flag, startedMs: count, ageMs: count, remainingMs: count, workMs: count }),
+      ),
+      /** A `transaction` command with the keys that it reads and writes in this shard. */
+      command: gate(bytes),
+      takesLocks: trailing(flag),
+    }),
+    replies: [DONE, TURN],
+  }),
   /**
    * Rejects new transactions until the `pin` arrives, and completes when these shards have none in progress. `round`
    * names an admitted round. A drain without one is rejected.
    */
   request('drain', { code: 30, target: 'store', fields: record({ shards, round: optional(count) }), replies: [DONE] }),
-  /** Ends the `drain` of a round that has failed. */
+  /** Ends the `drain` of a round that has failed, and closes the views that it has pinned. */
   request('end-drain', { code: 46, target: 'store', fields: record({ round: count }), replies: [DONE] }),
   /**
    * Pins the shards' part of the range, with a write barrier of at most `restMs`. It is 0 if these shards cover the
@@ -138,7 +165,7 @@ const SNAPSHOT_REQUESTS = [
       isBackup: optional(marker),
       /** The access token whose share of the store's limits is charged. */
       tokenName: optional(orNull(text)),
-      /** The round of the `drain` that this pin ends. */
+      /** The round that this pin belongs to. The pin ends its `drain`, if any. */
       round: optional(count),
       /** Asks for more views of the same state, one for each further caller. */
       furtherViews: optional(count),

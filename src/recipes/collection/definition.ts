@@ -178,7 +178,6 @@ export class Catalog {
       const change = await edit(version.definition)
       if (change === undefined) return version
       const value = JSON.stringify({ format: FORMAT, ...change.next })
-      // It writes no other key, because only a write within one shard gets priority over the writers' shared locks.
       await this.commit(version, change.if ?? [], [{ op: 'put', key: this.layout.definition, value }], request())
     }
   }

@@ -30,6 +30,7 @@ import { errorValue, type KeySpan } from '../../protocol/index.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import {
   type AttemptResult,
+  abandonRound,
   closeParts,
   holeIn,
   type LeaderShards,
@@ -139,7 +140,7 @@ export class BarrierRounds {
     if (failure === undefined) {
       const drained = await this.#sendAll(round, (shards) => ({ kind: 'drain', shards, round: id, revocation }))
       failure = rejectionIn(context, targets, drained, 'done')
-      if (failure !== undefined) this.#endDrains(round)
+      if (failure !== undefined) abandonRound(context, targets, id)
     }
     this.#close(round)
     if (failure !== undefined) {
@@ -164,7 +165,7 @@ export class BarrierRounds {
     const parts = partsIn(targets, pins)
     let failure = rejectionIn(context, targets, pins, 'pinned')
     // A store that no longer leads all of its shards has rejected the pin without ending its drain.
-    if (failure !== undefined) this.#endDrains(round)
+    if (failure !== undefined) abandonRound(context, targets, id)
     failure ??= holeIn(scope, parts) ?? (await this.#release(round, parts))
     const views = parts.map(viewsOf)
     const count = failure === undefined ? Math.min(...views.map(({ length }) => length)) : 0
@@ -177,11 +178,6 @@ export class BarrierRounds {
     const release = (_: unknown, i: number) =>
       ({ kind: 'view', view: (parts[i] as SnapshotPart).pinned.view, step: 'release' }) as const
     return rejectionIn(this.#context, round.targets, await this.#sendAll(round, release, RESPONSE_MS), 'done')
-  }
-
-  /** Best effort, because a drain expires. */
-  #endDrains({ id, targets }: Round): void {
-    void sendAll(this.#context, targets, () => ({ kind: 'end-drain', round: id }), RESPONSE_MS)
   }
 
   #sendAll(

@@ -161,6 +161,14 @@ export function holeIn({ start, end }: KeySpan, parts: readonly SnapshotPart[]):
   return { error: errorValue('NOT_READY', 'shards are changing their ranges'), isFinal: false, usedBarrier: true }
 }
 
+/**
+ * Ends the round's drains and views, also those that a stalled store creates only when it resumes. Best effort, because
+ * both expire.
+ */
+export function abandonRound(context: RoutingContext, targets: readonly LeaderShards[], round: number): void {
+  void sendAll(context, targets, () => ({ kind: 'end-drain', round }), RESPONSE_MS)
+}
+
 /** Best effort, because an unclosed view expires. */
 export function closeParts(context: RoutingContext, parts: readonly SnapshotPart[]): void {
   for (const { store, pinned } of parts)

@@ -12,6 +12,7 @@ import type { CallOptions, SnapshotCallOptions } from '../types.ts'
 import type { Attempt, BarrierRounds } from './barrier-rounds.ts'
 import {
   type AttemptResult,
+  abandonRound,
   byLeader,
   closeParts,
   holeIn,
@@ -56,7 +57,9 @@ function pinViews(
     const targets = byLeader(context, range, attempt.retries)
     if (targets.length > 1 || attempt.failedBarriers > 0) return await rounds.join(scope, targets, attempt)
     const timeoutMs = Math.min(RESPONSE_MS, attempt.deadlineMs - context.clock.nowMs())
-    const pins = await sendAll(context, targets, (shards) => ({ kind: 'pin', shards, ...scope, restMs: 0 }), timeoutMs)
+    const pin = { kind: 'pin', ...scope, restMs: 0, round: context.random.below(2 ** 32) } as const
+    const pins = await sendAll(context, targets, (shards) => ({ ...pin, shards }), timeoutMs)
+    if (pins.includes('no-answer')) abandonRound(context, targets, pin.round)
     const parts = partsIn(targets, pins)
     const failure = rejectionIn(context, targets, pins, 'pinned') ?? holeIn(range, parts)
     if (failure !== undefined) closeParts(context, parts)

@@ -28,8 +28,7 @@
  *   deadline, and until no participant holds locks.
  * - Locks, intents and records are replicated state, and follow their keys through splits and merges.
  * - A request that waits for a lock holds none, so there are no deadlocks. A conflicting attempt releases its locks,
- *   and `cross-shard-commit.ts` retries with backoff. From the third attempt, it prepares all shards in key order,
- *   including the primary, which prevents livelock.
+ *   and `cross-shard-commit.ts` retries when it is the oldest contender in all of its shards, which prevents livelock.
  *
  * Failures:
  *
@@ -56,12 +55,19 @@ import {
   type KvTransaction,
   type ParticipantId,
 } from '../../machine/index.ts'
-import { errorValue, FlotillaError, type KeySpan, type ReplyTo, staleEpoch } from '../../protocol/index.ts'
+import {
+  errorValue,
+  FlotillaError,
+  type KeySpan,
+  type ReplyTo,
+  type RequestOf,
+  staleEpoch,
+} from '../../protocol/index.ts'
 import type { IdempotentRetry } from '../idempotent-retry.ts'
 import { unlessLate, until } from '../route.ts'
 import { type CallFailure, type CallTarget, RoutedCall } from '../routed-call.ts'
 import type { RoutingContext } from '../routing-context.ts'
-import type { CallOptions } from '../types.ts'
+import type { WriteCallOptions } from '../types.ts'
 import { keyReused } from '../write-shapes.ts'
 import { type Finished, resolveIntents } from './finish.ts'
 import { coversSpan, type Partition, repartition } from './partition.ts'
@@ -69,7 +75,7 @@ import { coversSpan, type Partition, repartition } from './partition.ts'
 export interface Shared {
   readonly transaction: KvTransaction
   readonly receipts?: InstanceReceipts
-  readonly options: CallOptions
+  readonly options: WriteCallOptions
   /** On the router's monotonic clock. */
   readonly deadlineMs: number
   readonly retry: IdempotentRetry | undefined
@@ -93,19 +99,16 @@ export type AttemptResult =
       readonly result: KvResult & { readonly kind: 'conflict' | 'aborted' }
       readonly shard: Shard
     }
-  /**
-   * A transient failure, such as a lock on `key`. `isMistimed` means that only the router's time estimate was wrong.
-   */
-  | { readonly kind: 'again'; readonly reason: string; readonly isMistimed: boolean; readonly key: Key | undefined }
-  /** The shard accepts no new locks at present, usually because of a snapshot's barrier. */
-  | { readonly kind: 'barred'; readonly reason: string; readonly shard: Shard }
+  /** A transient failure. If it `isContended`, a barrier, a reservation or a lock on `key` was in the way. */
+  | { readonly kind: 'again'; readonly reason: string; readonly isContended: boolean; readonly key?: Key | undefined }
+
+/** The fields by which leaders order the steps of contending transactions. */
+type Priority = Pick<RequestOf<'write'>, 'ticket' | 'isOverdue'>
 
 interface Prepared {
   readonly name: ParticipantId
   readonly partition: Partition
   readonly results: readonly KvOperationResult[]
-  /** The primary's share, prepared only to lock it in shard order. Its writes are applied by `decide`. */
-  readonly isPrimary: boolean
 }
 
 /** Builds the command for the range epoch of the shard that receives it. */
@@ -140,15 +143,22 @@ export class Attempt {
   readonly #defersFinish: boolean
   /** The receipts, if `prepare` carries them instead of `decide`. */
   readonly #staged: InstanceReceipts | undefined
+  readonly #priority: Priority
   #parts = 0
-  #isOverdue = false
 
   /** With `defersFinish`, leaders may batch the `finish` of a committed attempt with their store's next write. */
-  constructor(context: RoutingContext, shared: Shared, partitions: readonly Partition[], defersFinish: boolean) {
+  constructor(
+    context: RoutingContext,
+    shared: Shared,
+    partitions: readonly Partition[],
+    priority: Priority,
+    defersFinish: boolean,
+  ) {
     const { operations, checks, ranges } = shared.transaction
     this.#context = context
     this.#shared = shared
     this.#partitions = partitions
+    this.#priority = priority
     this.#defersFinish = defersFinish
     this.#staged = receiptsToStage(shared, partitions)
     const instance = this.#staged === undefined ? shared.receipts?.instance : undefined
@@ -156,13 +166,8 @@ export class Attempt {
     this.#attempt = newAttempt(context, present(primaryKey, 'a key'))
   }
 
-  /**
-   * With `isOrdered`, shards are prepared one at a time in key order, so that one of several conflicting transactions
-   * makes progress. With `isOverdue`, its prepares do not yield to waiting requests. Rejects if a shard is unreachable or
-   * the outcome is unknown.
-   */
-  async run(isOrdered: boolean, isOverdue = false): Promise<AttemptResult> {
-    this.#isOverdue = isOverdue
+  /** Rejects if a shard is unreachable or the outcome is unknown. */
+  async run(): Promise<AttemptResult> {
     const partitions = this.#partitions
     const isReading = this.#shared.transaction.operations.length === 0 && this.#shared.receipts === undefined
     const primary = present(
@@ -170,14 +175,7 @@ export class Attempt {
       'the piece with the primary key',
     )
     try {
-      if (isOrdered)
-        for (const partition of partitions) await this.#prepare(partition, partition === primary && !isReading)
-      else
-        await all(
-          partitions
-            .filter((partition) => partition !== primary || isReading)
-            .map((partition) => this.#prepare(partition, false)),
-        )
+      await all(partitions.filter((each) => each !== primary || isReading).map((each) => this.#prepare(each)))
       return isReading ? await this.#validateReadOnly() : await this.#decide(primary)
     } catch (error) {
       // Release the locks only if it is certain that the attempt can never commit.
@@ -188,7 +186,7 @@ export class Attempt {
     }
   }
 
-  async #prepare(partition: Partition, isPrimary: boolean): Promise<void> {
+  async #prepare(partition: Partition): Promise<void> {
     const part = this.#parts++
     const { transaction } = partition
     const attempt = this.#attempt
@@ -202,13 +200,13 @@ export class Attempt {
       receipts: this.#staged && rangeContains(partition.span, this.#staged.instance) ? this.#staged : undefined,
     }))
     if (response === undefined) {
-      await all(repartition(partition, this.#context.cache).map((smaller) => this.#prepare(smaller, isPrimary)))
+      await all(repartition(partition, this.#context.cache).map((smaller) => this.#prepare(smaller)))
       return
     }
     const { result } = response
     if (result.kind !== 'prepared') throw this.#failureOf(response, partition)
     const name = { id: attempt.id, part, number: result.number }
-    this.#prepared = appended(this.#prepared, { name, partition, results: result.results, isPrimary })
+    this.#prepared = appended(this.#prepared, { name, partition, results: result.results })
   }
 
   /** A read-only transaction needs no decision: its reads are consistent if all locks were held at the same time. */
@@ -224,7 +222,7 @@ export class Attempt {
 
   async #decide(primary: Partition): Promise<AttemptResult> {
     const { deadlineMs, retry } = this.#shared
-    const elsewhere = this.#prepared.filter(({ isPrimary }) => !isPrimary)
+    const elsewhere = this.#prepared
     const parts = elsewhere.map(({ name: { part, number }, partition: { span } }) => ({ part, number, span }))
     const once = retry && extended(retry.envelope(), { results: this.#resultsToStore(elsewhere) })
     const receipts = this.#staged === undefined ? this.#shared.receipts?.items : undefined
@@ -279,11 +277,7 @@ export class Attempt {
 
   /** Finishes all participants in their current shards. On failure, lock resolution does it later. */
   finish(isCommitted: boolean): Promise<Finished> {
-    const parts = this.#prepared.map(({ name, partition, isPrimary }) => ({
-      name,
-      span: partition.span,
-      isCommitted: isCommitted && !isPrimary,
-    }))
+    const parts = this.#prepared.map(({ name, partition }) => ({ name, span: partition.span, isCommitted }))
     return resolveIntents(this.#context, parts, isCommitted && this.#defersFinish ? true : undefined)
   }
 
@@ -304,13 +298,9 @@ export class Attempt {
       request: (shard) => {
         const rangeEpoch = shard.epoch.range
         if (!coversSpan(shard, span)) return new FlotillaError(staleEpoch(shard.id, []))
-        const request = {
-          kind: 'write',
-          shard: shard.id,
-          rangeEpoch,
-          command: encodeKvCommand(step(rangeEpoch)),
-        } as const
-        return this.#isOverdue ? { ...request, isOverdue: true } : request
+        const { ticket, isOverdue } = this.#priority
+        const command = encodeKvCommand(step(rangeEpoch))
+        return { kind: 'write', shard: shard.id, rangeEpoch, command, ticket, isOverdue }
       },
       isRead: isIdempotent,
       anyReplica: false,
@@ -343,12 +333,12 @@ export class Attempt {
         return new AttemptAborted({ kind: 'remembered', results: result.results })
       case 'busy':
         resolveConflict(result, 0)
-        return new AttemptAborted(retryResult('other transactions have locked its keys', result.key))
+        return new AttemptAborted(contended('other transactions have locked its keys', result.key))
       case 'locks-full':
-        return new AttemptAborted({ kind: 'barred', reason: `shard ${shard.id} is not accepting new locks`, shard })
+        return new AttemptAborted(contended(`shard ${shard.id} is not accepting new locks`))
       case 'late':
         if (this.#shared.retry?.corrected(result.clockMs) === undefined) time.observe(result.clockMs)
-        return new AttemptAborted({ ...retryResult(TIMED_OUT), isMistimed: true })
+        return new AttemptAborted(retryResult(TIMED_OUT))
       case 'key-reused':
         return keyReused('none')
       default:
@@ -395,8 +385,12 @@ function fourChars(bits: number): string {
   return String.fromCharCode(bits >>> 24, (bits >>> 16) & 0xff, (bits >>> 8) & 0xff, bits & 0xff)
 }
 
-function retryResult(reason: string, key?: Key): AttemptResult & { readonly kind: 'again' } {
-  return { kind: 'again', reason, isMistimed: false, key }
+function retryResult(reason: string): AttemptResult {
+  return { kind: 'again', reason, isContended: false }
+}
+
+function contended(reason: string, key?: Key): AttemptResult {
+  return { kind: 'again', reason, isContended: true, key }
 }
 
 function undecided(): FlotillaError {

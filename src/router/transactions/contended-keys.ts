@@ -1,4 +1,4 @@
-/** Keys on which this router's transactions recently conflicted. Writers queue for them first (`hot-key-ticket.ts`). */
+/** Keys on which this router's transactions recently conflicted. Their writers take a turn before they prepare. */
 import type { Key } from '../../../shard-map/index.ts'
 
 const RETENTION_MS = 10_000

@@ -1,5 +1,7 @@
-/** Commits a cross-shard transaction, retrying two-phase commit with backoff after lock conflicts. */
-import type { Shard } from '../../../shard-map/index.ts'
+/**
+ * Commits a cross-shard transaction. After an attempt has met a lock, a reservation or a barrier, it waits for its turn
+ * in all of its shards (`turns.ts`), and tries again until its deadline.
+ */
 import { exponentialBackoffMs, LIMITS, present } from '../../base/index.ts'
 import {
   type InstanceReceipts,
@@ -8,26 +10,19 @@ import {
   transactionExcess,
 } from '../../machine/index.ts'
 import { errorValue, FlotillaError } from '../../protocol/index.ts'
-import { deadlineOf, route, unlessLate, until } from '../route.ts'
+import { deadlineOf, unlessLate } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import type { CommitRequest, StoreRouter, WriteCallOptions } from '../types.ts'
 import { rejectionOf, transactionTooLarge } from '../write-shapes.ts'
 import { Attempt, type AttemptResult, type Shared } from './attempt.ts'
-import { HotKeyTicket } from './hot-key-ticket.ts'
 import { type Partition, partitionTransaction } from './partition.ts'
+import { Turns } from './turns.ts'
 
-const ATTEMPTS_MAX = 10
-/** After this many attempts, shards are locked in key order to prevent livelock. */
-const ORDERED_FROM = 2
-/** Once this many shards have rejected its prepares, a transaction no longer yields to their waiting requests. */
-const OVERDUE_SHARDS = 2
+/** Turns do not help against a full lock table, and leaders of 0.7.0 give none. Further failures therefore back off. */
+const IMMEDIATE_RETRIES = 2
 /** The initial bound of the jittered exponential backoff. Locks are typically held for about ten milliseconds. */
 const PAUSE_MS = 10
 const PAUSE_MS_MAX = 320
-/** One rejection is enough to learn cluster time, unless the router's clock jumps. */
-const MISTIMED_MAX = 3
-/** The share of the remaining time for which an attempt waits for a barrier. */
-const BARRIER_WAIT_SHARE = 1 / 2
 
 export interface CrossShardCommit extends Shared {
   /** Whether to wait for `finish`, which assigns the revisions in the other shards. */
@@ -48,99 +43,55 @@ export async function commitCrossShard(context: RoutingContext, commit: CrossSha
   let partitions = partitionTransaction(commit.transaction, context.cache)
   const excess = excessOf(partitions)
   if (excess !== undefined) throw new FlotillaError(errorValue('BATCH_TOO_LARGE', excess))
-  const ticket = new HotKeyTicket(context)
-  let mistimed = 0
-  let barred = 0
-  let barringShards: Set<number> | undefined
+  const { clock } = context
+  const { deadlineMs, options } = commit
+  const turns = new Turns(context, options, deadlineMs)
+  const overdueMs = (clock.nowMs() + deadlineMs) / 2
+  // Usually the turn shows that the read of a contended key is outdated, which saves the prepares.
+  const contended = contendedPartitions(context, partitions)
+  let awaited = contended.slice(0, 1)
+  let attemptMs = 0
   for (let attempts = 1; ; attempts++) {
-    if (attempts + barred > 1) partitions = partitionTransaction(commit.transaction, context.cache)
-    const outdated = await ticket.waitForTurn(commit.transaction, commit.options, commit.deadlineMs)
-    const isOrdered = attempts > ORDERED_FROM
-    const isOverdue: boolean = (barringShards?.size ?? 0) >= OVERDUE_SHARDS
-    // An ordered attempt also locks the primary's keys, and only `finish` releases them.
-    const defersFinish = !commit.wantsRevisions && !isOrdered && ticket.endsWithDecision(partitions)
-    const result = outdated ?? (await new Attempt(context, commit, partitions, defersFinish).run(isOrdered, isOverdue))
+    const primary = commit.receipts === undefined ? partitions.find(({ operations }) => operations[0] === 0) : undefined
+    const waitedFromMs = clock.nowMs()
+    const outdated = awaited.length === 0 ? undefined : await turns.take(awaited, primary, attemptMs)
+    const startedMs = clock.nowMs()
+    // The next transaction on a hot key of the primary shard need not wait for `finish`.
+    const defersFinish = !commit.wantsRevisions && contended.length === 1 && contended[0]?.operations[0] === 0
+    const priority = { ticket: turns.ticket(), isOverdue: startedMs >= overdueMs || undefined }
+    const result: AttemptResult =
+      outdated === undefined
+        ? await new Attempt(context, commit, partitions, priority, defersFinish).run()
+        : { kind: 'refused', result: { kind: 'conflict', index: outdated.index }, shard: outdated.shard }
+    attemptMs = clock.nowMs() - startedMs
     markContended(context, commit, result)
-    if (result.kind === 'refused' && outdated === undefined) ticket.release()
-    switch (result.kind) {
-      case 'committed': {
-        // Delay the winner of a hot key, or it would always return ahead of the waiting transactions.
-        if (defersFinish) await ticket.giveHeadStart(commit.deadlineMs)
-        const waits = commit.wantsRevisions || (ticket.isContested && !defersFinish)
-        return { results: waits ? await withRevisions(context, commit, result) : result.results, isDeduplicated: false }
-      }
-      case 'remembered':
-        return { results: result.results, isDeduplicated: true }
-      case 'refused': {
-        // The conflicting write may be an earlier request with the same idempotency key.
-        const results = await commit.findStoredResults()
-        if (results !== undefined) return { results, isDeduplicated: true }
-        throw rejectionOf(inRequest(result.result, commit), result.shard)
-      }
-      case 'barred':
-        barringShards ??= new Set()
-        barringShards.add(result.shard.id)
-        // A barrier is no conflict, so it neither lengthens the backoff nor makes the next attempt lock in order.
-        if (await awaitBarrier(context, commit, result.shard, ++barred)) attempts--
-        else return await giveUp(commit, ticket, attempts + barred - 1, result.reason)
-        break
-      default:
-        if (result.isMistimed && mistimed++ < MISTIMED_MAX) attempts--
-        else if (!(await pauseAfter(context, commit, attempts)))
-          return await giveUp(commit, ticket, attempts + barred, result.reason)
+    if (result.kind === 'committed') {
+      const results = commit.wantsRevisions ? await withRevisions(context, commit, result) : result.results
+      return { results, isDeduplicated: false }
     }
+    if (result.kind === 'again' && (await pauseAfter(context, commit, attempts, attemptMs, startedMs - waitedFromMs))) {
+      partitions = partitionTransaction(commit.transaction, context.cache)
+      awaited = result.isContended ? partitions : []
+      continue
+    }
+    // The obstacle may be an earlier request with the same idempotency key.
+    const results = result.kind === 'remembered' ? result.results : await commit.findStoredResults()
+    const isConflict = results === undefined && result.kind === 'refused' && result.result.kind === 'conflict'
+    if (!isConflict || options.turn === undefined) turns.release()
+    else if (outdated === undefined) await turns.take(partitions, primary, attemptMs)
+    if (results !== undefined || result.kind === 'remembered') return { results: results ?? [], isDeduplicated: true }
+    if (result.kind === 'refused') throw rejectionOf(inRequest(result.result, commit), result.shard)
+    const message = `nothing was written after ${attempts} attempts: ${result.reason}`
+    throw new FlotillaError(errorValue('TRANSACTION_CONFLICT', message))
   }
 }
 
-async function giveUp(
-  commit: CrossShardCommit,
-  ticket: HotKeyTicket,
-  attempts: number,
-  reason: string,
-): Promise<CrossShardResult> {
-  ticket.release()
-  // An earlier request with the same idempotency key may have committed before the keys were locked.
-  const results = await commit.findStoredResults()
-  if (results !== undefined) return { results, isDeduplicated: true }
-  throw new FlotillaError(
-    errorValue('TRANSACTION_CONFLICT', `nothing was written after ${attempts} attempts: ${reason}`),
+/** The partitions that read and write a key on which this router has recently conflicted. */
+function contendedPartitions({ contended, clock }: RoutingContext, partitions: readonly Partition[]): Partition[] {
+  const nowMs = clock.nowMs()
+  return partitions.filter(({ transaction: { checks, operations } }) =>
+    checks.some(({ key }) => contended.has(key, nowMs) && operations.some((operation) => operation.key === key)),
   )
-}
-
-/**
- * Waits until the shard has lifted its barrier, so that the next attempt starts with the gap between two snapshots. The
- * attempt holds no locks meanwhile. Returns false if no attempt or time is left.
- */
-async function awaitBarrier(
-  context: RoutingContext,
-  commit: CrossShardCommit,
-  { start }: Shard,
-  rejections: number,
-): Promise<boolean> {
-  const { clock, cache } = context
-  const startedMs = clock.nowMs()
-  const target = {
-    shard: () => cache.locate(start),
-    request: ({ id }: Shard) => ({ kind: 'await-barrier', shard: id }) as const,
-    isRead: true,
-    anyReplica: false,
-  }
-  const untilMs = startedMs + BARRIER_WAIT_SHARE * (commit.deadlineMs - startedMs)
-  // A witness would take the wait for the confirmation of a read.
-  const options = until(context, { ...commit.options, witness: undefined }, untilMs)
-  const waiting = route(context, target, options).then(
-    () => true,
-    (error: unknown) => {
-      // The next attempt reports the failure.
-      if (error instanceof FlotillaError) return false
-      throw error
-    },
-  )
-  // A local call has no timer of its own.
-  const hasWaited = await unlessLate(context, waiting, untilMs)
-  if (hasWaited === true && rejections === 1) return true
-  // The lock table may be full instead, so repeated rejections back off.
-  return await pauseAfter(context, commit, rejections, clock.nowMs() - startedMs)
 }
 
 /** Marks the key that caused a conflict as contended. */
@@ -176,18 +127,22 @@ async function withRevisions(
   })
 }
 
-/** Backs off before the next attempt. Returns false if no attempt or time is left. */
+/**
+ * Backs off before the next attempt, less the time that the last one waited for its turn. Returns false if no time is
+ * left: an attempt that the deadline interrupts could have an unknown outcome.
+ */
 async function pauseAfter(
   { clock, random, backoffs }: RoutingContext,
   { deadlineMs, options }: CrossShardCommit,
   attempts: number,
-  waitedMs = 0,
+  attemptMs: number,
+  waitedMs: number,
 ): Promise<boolean> {
-  const bound = exponentialBackoffMs(attempts, PAUSE_MS, PAUSE_MS_MAX)
-  const pauseMs = 1 + Math.max(0, random.below(bound) - waitedMs)
-  if (attempts >= ATTEMPTS_MAX || options.signal?.aborted === true || clock.nowMs() + pauseMs >= deadlineMs)
-    return false
-  return await backoffs.pause(pauseMs)
+  const retries = attempts - IMMEDIATE_RETRIES
+  const pauseMs = retries <= 0 ? 0 : random.below(exponentialBackoffMs(retries, PAUSE_MS, PAUSE_MS_MAX)) - waitedMs
+  const neededMs = Math.max(0, pauseMs) + PAUSE_MS + 2 * attemptMs
+  if (options.signal?.aborted === true || clock.nowMs() + neededMs >= deadlineMs) return false
+  return pauseMs <= 0 || (await backoffs.pause(pauseMs))
 }
 
 /** Describes the cross-shard limit that the transaction exceeds, if any. */

@@ -9,9 +9,9 @@
  * | none, and the primary shard's clock has reached the deadline | discard the intents                  |
  * | none, before the deadline                                    | wait for 500 ms, then try to abort   |
  *
- * A blocked request waits briefly at the leader; followers send blocked readers there. Its rejection then identifies
- * the holder, and its router resolves the lock. Leaders also pass locks that are a second old to their local router
- * (`OrphanSweeper`), which does not wait, so keys that no request needs are released too.
+ * A blocked request waits at the leader; followers send blocked readers there. The leader passes a lock to its local
+ * router, which does not wait, once it has blocked a request for 500 ms or is a second old (`OrphanSweeper`). A rejection
+ * identifies the holder too, so that the caller's router also resolves the lock.
  */
 import type { Key } from '../../../shard-map/index.ts'
 import { assert, rangeContains, sleep } from '../../base/index.ts'
@@ -114,7 +114,8 @@ export class RouterLockResolver implements LockResolver {
   }
 
   #begin(lock: LockConflict, graceMs: number): void {
-    const name = `${nameOf(lock.holder)} ${lock.key}`
+    // A resolution that is still in its grace period must not delay one that has none.
+    const name = `${graceMs > 0} ${nameOf(lock.holder)} ${lock.key}`
     if (this.#running.has(name) || this.#running.size >= RUNNING_MAX) return
     this.#running.add(name)
     const run = async (): Promise<void> => {

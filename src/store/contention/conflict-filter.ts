@@ -10,12 +10,6 @@ import type { Key } from '../../../shard-map/index.ts'
 import { type Comparison, isInvalidated, type StateMachine } from '../../machine/index.ts'
 import type { DataReader } from '../../storage/index.ts'
 
-/** A read-set entry that can never pass validation again, and its position in the read set. */
-export interface InvalidatedRead {
-  readonly index: number
-  readonly key: Key
-}
-
 /** The combined write set of one batch of proposals. */
 interface PendingWriteSet {
   readonly keys: ReadonlySet<Key>
@@ -25,6 +19,12 @@ interface PendingWriteSet {
 
 /** The filter is dropped after this many consecutive transactions without a conflict. */
 const UNCONTENDED_MAX = 1_000
+
+/** The position of a read that can never pass validation again, if any. */
+export function findInvalidatedRead(sets: Comparison | undefined, data: Pick<DataReader, 'peek'>): number | undefined {
+  const index = sets?.checks.findIndex((check) => isInvalidated(check, data.peek(check.key, 'uncounted'))) ?? -1
+  return index < 0 ? undefined : index
+}
 
 export class ConflictFilter {
   readonly #data: Pick<DataReader, 'peek'>
@@ -42,21 +42,18 @@ export class ConflictFilter {
     return this.#uncontended >= UNCONTENDED_MAX
   }
 
-  /** Returns the read that makes the command certain to fail, if any. */
-  findInvalidatedRead(machine: StateMachine, command: Uint8Array): InvalidatedRead | undefined {
-    const comparison = machine.comparison?.(command)
-    return comparison && this.#invalidatedRead(comparison)
-  }
-
   /**
-   * Evaluates a command that is about to be proposed. Returns its invalidated read, `waits` if its outcome depends on
-   * unapplied proposals, or undefined if it is admitted.
+   * Evaluates a command that is about to be proposed. Returns the index of its invalidated read, `waits` if its outcome
+   * depends on unapplied proposals, or undefined if it is admitted.
    */
-  evaluate(machine: StateMachine, command: Uint8Array, appliedIndex: number): InvalidatedRead | 'waits' | undefined {
+  evaluate(machine: StateMachine, command: Uint8Array, appliedIndex: number): number | 'waits' | undefined {
     const comparison = machine.comparison?.(command)
     if (comparison === undefined) return undefined
-    const rejection = this.#invalidatedRead(comparison)
-    if (rejection !== undefined) return rejection
+    const invalidated = findInvalidatedRead(comparison, this.#data)
+    if (invalidated !== undefined) {
+      this.#uncontended = 0
+      return invalidated
+    }
     this.#writing = this.#writing.filter(({ index }) => index > appliedIndex)
     if (comparison.checks.some(({ key }) => this.#next.has(key) || this.#writing.some(({ keys }) => keys.has(key)))) {
       this.#uncontended = 0
@@ -65,14 +62,6 @@ export class ConflictFilter {
     for (const key of comparison.written) this.#next.add(key)
     this.#uncontended++
     return undefined
-  }
-
-  #invalidatedRead({ checks }: Comparison): InvalidatedRead | undefined {
-    const index = checks.findIndex((check) => isInvalidated(check, this.#data.peek(check.key, 'uncounted')))
-    const check = checks[index]
-    if (check === undefined) return undefined
-    this.#uncontended = 0
-    return { index, key: check.key }
   }
 
   /** Records that the commands admitted since the last call were appended to the log, ending at `index`. */

@@ -1,62 +1,51 @@
 /**
- * The store loop's only interface to transaction contention handling. Six mechanisms reduce the work that conflicting
- * transactions waste. None is needed for safety: the state machine still validates every transaction that it applies.
+ * The store loop's only interface to transaction contention handling. None of its three mechanisms is needed for
+ * safety: the state machine still validates every transaction that it applies.
  *
- * | mechanism        | effect                                                                          |
- * |------------------|---------------------------------------------------------------------------------|
- * | `LockWaits`      | a request that hits a lock waits briefly at the leader instead of failing       |
- * | `LockPriority`   | a request that overlapping locks would starve gets its keys drained             |
- * | `ConflictFilter` | a transaction that is certain to fail is rejected without a log entry           |
- * | `ConflictPacing` | conflicts on a key or range are spread out, so that the losers retry in turn    |
- * | `HotKeyQueue`    | cross-shard transactions on one key prepare one at a time                       |
- * | `DeferredWrites` | intent resolution shares the log write of the next transaction                  |
+ * | mechanism        | effect                                                                    |
+ * |------------------|---------------------------------------------------------------------------|
+ * | `Reservations`   | requests that meet a lock or lose a conflict get their keys, oldest first |
+ * | `ConflictFilter` | a transaction that is certain to fail is rejected without a log entry     |
+ * | `DeferredWrites` | intent resolution shares the log write of the next transaction            |
  *
  * Without contention, the methods called per write and per turn only check for emptiness and allocate nothing.
  */
 
-import type { Key } from '../../../shard-map/index.ts'
 import type { Clock, Timer } from '../../base/index.ts'
-import type { Access, LockConflict } from '../../machine/index.ts'
-import type { KeySpan, QueueTicket, Reply } from '../../protocol/index.ts'
+import { type Access, accessOf, NO_ACCESS } from '../../machine/index.ts'
+import type { Reply, RequestOf } from '../../protocol/index.ts'
 import type { DataReader } from '../../storage/index.ts'
 import type { Call } from '../replica/call.ts'
-import { respondWithError } from '../replica/call.ts'
-import { draining, locked } from '../replica/errors.ts'
+import { draining, notLeader } from '../replica/errors.ts'
 import { type Replica, unloggedWriteReply } from '../replica/replica.ts'
-import { ConflictFilter, type InvalidatedRead } from './conflict-filter.ts'
-import { ConflictPacing, writesRange } from './conflict-pacing.ts'
-import { HotKeyQueue } from './hot-key-queue.ts'
-import { HOLD_MS_MAX, LockPriority, lastWaitMs } from './lock-priority.ts'
+import { stepOf } from '../replica/write-barrier.ts'
+import { ConflictFilter, findInvalidatedRead } from './conflict-filter.ts'
+import { type ReservationOptions, Reservations } from './reservations.ts'
 
-export interface ContentionOptions {
-  readonly storeId: string
-  readonly clock: Clock
+export interface ContentionOptions extends Omit<ReservationOptions, 'onBlocked'> {
   readonly data: Pick<DataReader, 'peek'>
-  /** Submits a request again after it has waited for another transaction. */
-  readonly resubmit: (replica: Replica, call: Call) => void
+  /** Handles a write again after it has waited for another transaction. */
+  readonly resubmit: (call: Call) => void
   /** Schedules the proposal of a replica's queued writes. */
   readonly proposeSoon: (replica: Replica) => void
 }
 
 export class ContentionManager {
   readonly #data: Pick<DataReader, 'peek'>
-  readonly #locks: LockWaits
-  readonly #priority: LockPriority
-  readonly #pacing: ConflictPacing
-  readonly #hotKeys: HotKeyQueue
+  readonly #resubmit: (call: Call) => void
+  readonly #reservations: Reservations
   readonly #deferred: DeferredWrites
   /** The calls that have waited for a lock. */
   readonly #waited = new WeakSet<Call>()
   /** Contains only replicas with recent conflicts. */
   readonly #filters = new Map<Replica, ConflictFilter>()
 
-  constructor({ storeId, clock, data, resubmit, proposeSoon }: ContentionOptions) {
-    this.#data = data
-    this.#locks = new LockWaits(clock, storeId, resubmit)
-    this.#priority = new LockPriority(clock, storeId, resubmit)
-    this.#pacing = new ConflictPacing(clock, data)
-    this.#hotKeys = new HotKeyQueue(clock, data, resubmit)
-    this.#deferred = new DeferredWrites(clock, proposeSoon)
+  constructor(options: ContentionOptions) {
+    this.#data = options.data
+    this.#resubmit = options.resubmit
+    this.#deferred = new DeferredWrites(options.clock, options.proposeSoon)
+    // A deferred write may be the one that releases the lock.
+    this.#reservations = new Reservations({ ...options, onBlocked: () => this.#deferred.release() })
   }
 
   /** Whether the replica's proposals currently pass through a conflict filter. */
@@ -67,9 +56,9 @@ export class ContentionManager {
   /** Defers an incoming write and returns true, or releases all deferred writes so that they are proposed with it. */
   tryDefer(replica: Replica, call: Call): boolean {
     const { request } = call
+    const mayDefer = request.kind === 'write' && request.isDeferrable === true && !replica.writes.hasQueued
     // A request or a snapshot may be waiting for the locks that this write releases.
-    const isAwaited = !this.#locks.isEmpty || !this.#priority.isEmpty || replica.barrier !== undefined
-    if (request.kind === 'write' && request.isDeferrable === true && !isAwaited && !replica.writes.hasQueued) {
+    if (mayDefer && replica.barrier === undefined && !this.#reservations.isLockAwaited(replica)) {
       this.#deferred.add(replica, call)
       return true
     }
@@ -82,10 +71,11 @@ export class ContentionManager {
     if (replica.barrier !== undefined) this.#deferred.release()
   }
 
-  /** Whether the write may be proposed now. Otherwise it has been rejected or queued again. */
+  /** Whether the write may be proposed now. Otherwise it has been rejected, parked or queued again. */
   admitWrite(replica: Replica, call: Call, command: Uint8Array): boolean {
-    if (!this.#priority.isEmpty && !isOverdue(call) && this.#priority.rejects(replica, command)) {
-      call.respond(unloggedWriteReply(replica, call, { kind: 'locks-full' }))
+    if (!this.#reservations.admits(replica, call)) {
+      if (stepOf(replica.machine, call) === undefined) this.#waitForTurn(replica, call, () => this.#resubmit(call))
+      else call.respond(unloggedWriteReply(replica, call, { kind: 'locks-full' }))
       return false
     }
     const verdict = this.#filters.get(replica)?.evaluate(replica.machine, command, replica.appliedIndex)
@@ -101,82 +91,79 @@ export class ContentionManager {
     else filter?.proposed(lastIndex)
   }
 
-  /** Stops waiting for admitted writes that may never be applied, after a failed proposal or a loss of leadership. */
+  /** Stops waiting for admitted writes that may never be applied, after a failed proposal. */
   abandonProposals(replica: Replica): void {
     this.#filters.delete(replica)
-  }
-
-  /** Starts filtering the replica's proposals, because one of them failed validation when it was applied. */
-  conflictApplied(replica: Replica): void {
-    if (!this.#filters.has(replica)) this.#filters.set(replica, new ConflictFilter(this.#data))
   }
 
   /**
    * Rejects queued transactions whose reads the newly applied entries have invalidated; this need not wait for the log.
    */
   afterApply(replica: Replica): void {
-    const filter = this.#filters.get(replica)
-    if (filter === undefined || !replica.writes.hasQueued) return
+    if (!this.#filters.has(replica) || !replica.writes.hasQueued) return
     for (const call of replica.writes.takeQueued()) {
-      const read = call.request.kind === 'write' && filter.findInvalidatedRead(replica.machine, call.request.command)
-      if (read) this.#reject(replica, call, read)
-      else replica.writes.enqueue(call)
+      const index = call.request.kind === 'write' ? this.#invalidatedRead(replica, call.request.command) : undefined
+      if (index === undefined) replica.writes.enqueue(call)
+      else this.#reject(replica, call, index)
     }
   }
 
-  /** Responds to an applied write. Range conflicts are paced here, because only applying the entry detects them. */
+  /** Responds to an applied write. After a conflict, the replica's proposals are filtered. */
   respond(replica: Replica, call: Call, reply: Reply & { readonly kind: 'write' }): void {
-    const { request } = call
     const { result } = reply
-    const mayBePaced = result.kind === 'conflict' || (result.kind === 'operations' && !this.#pacing.isEmpty)
-    const sets = mayBePaced && request.kind === 'write' ? replica.machine.comparison?.(request.command) : undefined
-    const range = result.kind === 'conflict' ? sets?.ranges[result.index - sets.checks.length] : undefined
-    // Losers that only read the range cannot invalidate each other, so they may all retry at once.
-    if (sets !== undefined && range !== undefined && writesRange(sets, range))
-      this.#pace(replica, { start: range.start, end: range.end }, call, reply)
-    else if (sets !== undefined && result.kind === 'operations') this.#pacing.acknowledge(sets, call, reply)
-    else call.respond(reply)
+    this.#reservations.applied(replica, call, result.kind === 'conflict' || result.kind === 'busy')
+    if (result.kind !== 'conflict') {
+      call.respond(reply)
+      return
+    }
+    if (!this.#filters.has(replica)) this.#filters.set(replica, new ConflictFilter(this.#data))
+    this.#respondInTurn(replica, call, reply, result.index)
   }
 
-  /** Whether a read that asks for precedence on a hot key is served now. Otherwise it is resubmitted later. */
-  admitRead(replica: Replica, call: Call, key: Key, precedence: QueueTicket): boolean {
-    return this.#hotKeys.admits(replica, call, key, precedence)
-  }
-
-  /** Parks a request that has hit a lock. Deferred writes are released, since one of them may resolve that lock. */
-  waitForLock(replica: Replica, call: Call, conflict: LockConflict, access: Access): void {
-    call.observer?.release(call)
-    if (!this.#priority.tryWait(replica, call, access, this.#waited.has(call)))
-      this.#locks.wait(replica, call, conflict)
+  /** Parks a read that has met a lock. */
+  waitToRead(replica: Replica, call: Call, access: Access, resume: () => void): void {
+    this.#reservations.waitForLock(replica, { call, access, resume }, this.#waited.has(call))
     this.#waited.add(call)
-    this.#deferred.release()
   }
 
-  /** Resubmits the replica's requests whose lock or hot key has become free. */
+  /** Parks a write that has met a lock, and resubmits it once its keys are free. */
+  waitToWrite(replica: Replica, call: Call, isOvertaken = this.#waited.has(call)): void {
+    call.observer?.release(call)
+    const wait = { call, access: this.#reservations.accessOf(call), resume: () => this.#resubmit(call) }
+    this.#reservations.waitForLock(replica, wait, isOvertaken)
+    this.#waited.add(call)
+  }
+
+  /** Responds when a coordinator may try again, or with the first of its reads that has become outdated by then. */
+  awaitTurn(replica: Replica, call: Call, { ticket, command, takesLocks }: RequestOf<'await-barrier'>): void {
+    if (ticket !== undefined && command === undefined) {
+      this.#reservations.release(replica, call, ticket)
+      call.respond({ kind: 'done' })
+      return
+    }
+    const invalidated = (): number | undefined => command && this.#invalidatedRead(replica, command)
+    // A coordinator of 0.7.0 has no ticket, and waits only for the barrier.
+    const resume = (): void =>
+      call.respond(ticket === undefined ? { kind: 'done' } : { kind: 'turn', gainedMs, invalidated: invalidated() })
+    const access = command === undefined ? NO_ACCESS : accessOf(command)
+    const turn = { takesLocks: takesLocks === true, isOptional: false, isLost: () => invalidated() !== undefined }
+    const gainedMs = this.#reservations.waitForTurn(replica, { call, access, resume, ...turn }, ticket)
+  }
+
+  /** Resumes the replica's requests whose keys have become free. */
   wakeWaiters(replica: Replica): void {
-    if (!this.#locks.isEmpty) this.#locks.wakeWaiters(replica)
-    if (!this.#priority.isEmpty) this.#priority.wakeWaiters(replica)
-    if (!this.#hotKeys.isEmpty) this.#hotKeys.wakeWaiters(replica)
+    this.#reservations.advance(replica)
   }
 
-  /** Called once per turn, after all replicas have applied their entries. */
-  endTurn(): void {
-    this.#pacing.releaseWritten()
-  }
-
-  replicaRemoved(replica: Replica): void {
+  /** Redirects the parked requests of a replica that has lost its leadership or has left the store. */
+  leadershipLost(replica: Replica): void {
     this.#filters.delete(replica)
-    this.#locks.replicaRemoved(replica)
-    this.#priority.replicaRemoved(replica)
-    this.#hotKeys.replicaRemoved(replica)
+    this.#reservations.drop(replica, notLeader(replica.group, replica.isRetired ? undefined : replica.leaderStore))
   }
 
   /** Responds to all parked requests at shutdown. Deferred writes are failed with their replica's other writes. */
   close(): void {
-    this.#locks.close()
-    this.#priority.close()
-    this.#hotKeys.close()
-    this.#pacing.close()
+    this.#reservations.close(draining('none'))
   }
 
   /** Called when the loop stops, after which deferred writes can no longer be proposed. */
@@ -184,18 +171,38 @@ export class ContentionManager {
     this.#deferred.stop()
   }
 
-  #reject(replica: Replica, call: Call, { index, key }: InvalidatedRead): void {
-    this.#pace(replica, key, call, unloggedWriteReply(replica, call, { kind: 'conflict', index }))
+  #invalidatedRead({ machine }: Replica, command: Uint8Array): number | undefined {
+    return findInvalidatedRead(machine.comparison?.(command), this.#data)
   }
 
-  #pace(replica: Replica, read: Key | KeySpan, call: Call, reply: Reply): void {
-    const { request } = call
-    call.observer?.release(call)
-    // A cross-shard transaction holds locks elsewhere until it receives the response, so it is never paced.
-    if (request.kind === 'write' && replica.machine.transactionStep?.(request.command) !== undefined)
-      call.respond(reply)
-    else this.#pacing.reject(read, call, reply)
+  #reject(replica: Replica, call: Call, index: number): void {
+    this.#reservations.applied(replica, call, true)
+    this.#respondInTurn(replica, call, unloggedWriteReply(replica, call, { kind: 'conflict', index }), index)
   }
+
+  /**
+   * Delays a conflict until its transaction's turn. A coordinator holds locks until it has the response, and an
+   * idempotent request has a short timeout, so their routers ask for the turn afterwards. Without a ticket, a key that
+   * was expected to be absent is taken for a final answer, as in an election.
+   */
+  #respondInTurn(replica: Replica, call: Call, reply: Reply, index: number): void {
+    const { request } = call
+    const isSingleStep = request.kind === 'write' && replica.isLeader && stepOf(replica.machine, call) === undefined
+    const sets = isSingleStep ? replica.machine.comparison?.(request.command) : undefined
+    if (sets === undefined || (ticketOf(call) === undefined && sets.checks[index]?.revision === 0)) call.respond(reply)
+    else this.#waitForTurn(replica, call, () => call.respond(reply))
+  }
+
+  #waitForTurn(replica: Replica, call: Call, resume: () => void): void {
+    call.observer?.release(call)
+    const access = this.#reservations.accessOf(call)
+    const wait = { call, access, resume, takesLocks: false, isOptional: true, isLost: () => true }
+    this.#reservations.waitForTurn(replica, wait, ticketOf(call))
+  }
+}
+
+function ticketOf({ request }: Call): RequestOf<'write'>['ticket'] {
+  return request.kind === 'write' ? request.ticket : undefined
 }
 
 /** Slightly longer than a cross-shard transaction takes. */
@@ -244,93 +251,5 @@ class DeferredWrites {
   stop(): void {
     this.#timer?.cancel()
     this.#timer = undefined
-  }
-}
-
-function isOverdue({ request }: Call): boolean {
-  return request.kind === 'write' && request.isOverdue === true
-}
-
-const SWEEP_MS = 10
-
-interface Waiting {
-  readonly replica: Replica
-  readonly call: Call
-  readonly conflict: LockConflict
-  readonly untilMs: number
-}
-
-/**
- * Parks requests at the leader when they hit a transaction's lock. Locks are usually released within milliseconds, and
- * the request is then resubmitted. After a timeout, the response names the lock holder, so that the router can resolve
- * it.
- *
- * A parked request has had no effect and holds no locks here, and its wait is bounded, so it cannot deadlock.
- */
-class LockWaits {
-  readonly #clock: Clock
-  readonly #storeId: string
-  readonly #resubmit: (replica: Replica, call: Call) => void
-  #waiting: Waiting[] = []
-  #timer: Timer | undefined
-
-  constructor(clock: Clock, storeId: string, resubmit: (replica: Replica, call: Call) => void) {
-    this.#clock = clock
-    this.#storeId = storeId
-    this.#resubmit = resubmit
-  }
-
-  get isEmpty(): boolean {
-    return this.#waiting.length === 0
-  }
-
-  wait(replica: Replica, call: Call, conflict: LockConflict): void {
-    // The wait outlasts most live holders, because only a request that sees the release can get priority.
-    const untilMs = Math.min(this.#clock.nowMs() + HOLD_MS_MAX, lastWaitMs(call))
-    if (untilMs <= this.#clock.nowMs()) {
-      this.#reject({ replica, call, conflict, untilMs })
-      return
-    }
-    this.#waiting.push({ replica, call, conflict, untilMs })
-    this.#timer ??= this.#clock.after(SWEEP_MS, this.#sweep)
-  }
-
-  /** Resubmits the replica's requests whose lock holder has been resolved. */
-  wakeWaiters(replica: Replica): void {
-    const { locks } = replica.machine
-    this.#take(
-      (waiting) => waiting.replica === replica && locks?.get(waiting.conflict.holder) === undefined,
-      ({ call }) => this.#resubmit(replica, call),
-    )
-  }
-
-  replicaRemoved(replica: Replica): void {
-    this.#take((waiting) => waiting.replica === replica, this.#reject)
-  }
-
-  close(): void {
-    this.#timer?.cancel()
-    this.#take(
-      () => true,
-      ({ call }) => respondWithError(call, draining('none')),
-    )
-  }
-
-  readonly #sweep = (): void => {
-    const nowMs = this.#clock.nowMs()
-    this.#take(({ untilMs }) => untilMs <= nowMs, this.#reject)
-    this.#timer = this.isEmpty ? undefined : this.#clock.after(SWEEP_MS, this.#sweep)
-  }
-
-  readonly #reject = ({ replica, call, conflict }: Waiting): void => {
-    respondWithError(call, locked(replica.group, this.#storeId, conflict))
-  }
-
-  /** Removes waiters before handling them, because `handle` may park them again synchronously. */
-  #take(isDue: (waiting: Waiting) => boolean, handle: (waiting: Waiting) => void): void {
-    const due = this.#waiting.filter(isDue)
-    if (due.length === 0) return
-    this.#waiting = this.#waiting.filter((waiting) => !isDue(waiting))
-    for (const waiting of due) handle(waiting)
   }
 }

@@ -16,16 +16,18 @@
  *   (`src/placement/time-keeper.ts`).
  * - An index entry can be stale, but is never missing.
  *
- * Expiry can be late: it waits while the store has no cluster time, the shard has no quorum, or the key is locked. A
+ * Expiry can be late: it waits while the store has no cluster time, or the shard has no quorum. A locked key is
+ * reserved like that of any blocked write, and its `expire` is proposed again once it is free. A
  * shard that does not respond is skipped until the next scan, so that it does not delay the others. Index entries of
  * shards led elsewhere are skipped until this store gains a leadership. The data store prunes the stale entries that no
  * leader proposes.
  */
 
 import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'
-import { LIMITS, ownerOfRow, partitionPoint, rangeContains, type Timer } from '../../base/index.ts'
-import { encodeKvCommand, type KvExpiry } from '../../machine/index.ts'
+import { appended, LIMITS, ownerOfRow, partitionPoint, rangeContains, type Timer } from '../../base/index.ts'
+import { encodeKvCommand, type KvExpiry, type KvHolder } from '../../machine/index.ts'
 import { DataStoreError, expiryRowsFrom, readExpiryRowKey } from '../../storage/index.ts'
+import { LocalCall } from '../replica/call.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { StoreService } from '../service.ts'
 import type { StoreContext } from '../store-context.ts'
@@ -76,6 +78,8 @@ export class Expiry implements StoreService {
   #sweptMs = Number.NEGATIVE_INFINITY
   #running: Promise<void> | undefined
   #pause: { readonly timer: Timer; readonly end: () => void } | undefined
+  /** The locked keys whose `expire` is waiting. */
+  readonly #reserved = new Set<string>()
   #stopped = false
 
   constructor(store: Host) {
@@ -239,11 +243,33 @@ export class Expiry implements StoreService {
       this.#store.request({ kind: 'write', shard, rangeEpoch, command }, PROPOSAL_TIMEOUT_MS, (reply) => {
         const isDone = reply.kind === 'write' && reply.result.kind === 'delete-range'
         if (!isDone) silent.add(replica)
-        // Locked keys are retried after their transaction has ended.
         if (!isDone || reply.result.more) this.#lower(firstMs)
+        if (isDone && reply.result.more) this.#reserveLocked(replica, rows, clockMs)
         resolve()
       })
     })
+  }
+
+  /** Nothing waits for the result, and each holder's keys wait separately, so that a stuck lock delays only its own. */
+  #reserveLocked(replica: Replica, rows: readonly KvExpiry[], clockMs: number): void {
+    const { group: shard, shard: now, machine } = replica
+    const { loop, options } = this.#store
+    const byHolder = new Map<KvHolder, KvExpiry[]>()
+    for (const row of rows) {
+      const holder = machine.locks?.against(row.key, 'write')
+      if (holder === undefined || this.#reserved.has(row.key)) continue
+      this.#reserved.add(row.key)
+      byHolder.set(holder, appended(byHolder.get(holder) ?? [], row))
+    }
+    for (const locked of byHolder.values()) {
+      const rangeEpoch = now.epoch.range
+      const command = encodeKvCommand({ kind: 'expire', rangeEpoch, clockMs, rows: locked })
+      const request = { kind: 'write', shard, rangeEpoch, command } as const
+      const call = new LocalCall(request, options.clock.nowMs(), LIMITS.requestTimeoutMsDefault, () => {
+        for (const { key } of locked) this.#reserved.delete(key)
+      })
+      loop.contention.waitToWrite(replica, call, true)
+    }
   }
 
   #pauseAfter(elapsedMs: number): Promise<void> {

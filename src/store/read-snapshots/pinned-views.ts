@@ -66,6 +66,7 @@ type PinRequest = ViewRequest & { readonly kind: 'pin' }
 interface Pin {
   readonly views: Set<View>
   readonly marks: readonly Mark[]
+  readonly round: number | undefined
   /** The write barrier; undefined once lifted. */
   barrier: SharedBarrier | undefined
   isSound: boolean
@@ -178,8 +179,11 @@ export class PinnedViews implements StoreService {
     }
   }
 
-  endDrain(call: Call, round: number): void {
+  /** The router has given up this round, and may never have learnt of its views. */
+  abandonRound(call: Call, round: number): void {
     this.#endDrains(round)
+    for (const pin of this.#pins)
+      if (pin.round === round) for (const view of pin.views) this.#forceRelease(view, 'its creation was abandoned')
     call.respond({ kind: 'done' })
   }
 
@@ -286,7 +290,7 @@ export class PinnedViews implements StoreService {
     const { clock, time } = this.#options
     const nowMs = clock.nowMs()
     const revisions = revisionsOf(replicas, request, time)
-    const pin: Pin = { views: new Set(), marks: replicas.map(markOf), barrier, isSound: false }
+    const pin: Pin = { views: new Set(), marks: replicas.map(markOf), round: request.round, barrier, isSound: false }
     this.#pins.add(pin)
     const times = { takenMs: nowMs, usedMs: nowMs, clusterMs: revisions.cut.clusterMs }
     return this.#addView({ pin, ...revisions, ...this.#usageOf(request), ...times }, request)

@@ -77,10 +77,9 @@ export class SharedBarrier implements BarrierHolder {
       if (!barrier.release(this)) {
         replica.barrier = undefined
         this.#options.onLifted(replica, barrier)
-        for (const call of barrier.awaiting) call.respond({ kind: 'done' })
       }
-      // Writes also resume if the remaining holders only drain.
-      if (replica.writes.hasQueued) this.#options.wake(replica)
+      // Rejected coordinators may be waiting. Writes also resume if the remaining holders only drain.
+      this.#options.wake(replica)
     }
   }
 

@@ -76,7 +76,8 @@ export function frozenForMerge(shard: number, leader: StoreId): ErrorValue {
 }
 
 /** The request had no effect because of a lock conflict. The router should resolve `lock` and retry at `leader`. */
-export function locked(shard: number, leader: StoreId, lock: LockConflict): ErrorValue {
+export function locked(shard: number, leader: StoreId, lock: LockConflict | undefined): ErrorValue {
+  if (lock === undefined) return { ...notReady(shard, 'older transactions are waiting for the key'), leader }
   return { ...notReady(shard, 'the key is locked by an unresolved transaction'), leader, lock }
 }
 

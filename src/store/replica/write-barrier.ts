@@ -33,8 +33,6 @@ export class WriteBarrier {
   hasDelayed = false
   /** Whether any holder did more than drain. */
   hasBlocked = false
-  /** The coordinators of rejected transactions, which get their response when the barrier is lifted. */
-  readonly awaiting: Call[] = []
 
   hold(holder: BarrierHolder, nowMs: number, hasQueued: boolean): void {
     if (this.#holders.size === 0) this.raisedMs = nowMs

@@ -114,8 +114,8 @@ export class RequestHandler implements StoreService {
       drain: snapshot,
       pin: snapshot,
       revisions: snapshot,
-      'await-barrier': (call, { shard }) => this.#awaitBarrier(call, shard),
-      'end-drain': (call, { round }) => store.views.endDrain(call, round),
+      'await-barrier': (call, request) => this.#awaitTurn(call, request),
+      'end-drain': (call, { round }) => store.views.abandonRound(call, round),
       view,
       'read-view': view,
       'scan-view': view,
@@ -298,10 +298,9 @@ export class RequestHandler implements StoreService {
     else this.#store.views.pin(call, replicas, request)
   }
 
-  #awaitBarrier(call: Call, shard: number): void {
-    const replica = this.#leading(call, shard)
-    if (replica?.barrier !== undefined) replica.barrier.awaiting.push(call)
-    else if (replica !== undefined) call.respond({ kind: 'done' })
+  #awaitTurn(call: Call, request: RequestOf<'await-barrier'>): void {
+    const replica = this.#leading(call, request.shard)
+    if (replica !== undefined) this.#store.loop.contention.awaitTurn(replica, call, request)
   }
 
   /** Rejects a command that this store cannot apply. In the log, it would stop its replica. */

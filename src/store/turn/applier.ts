@@ -1,6 +1,6 @@
 import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'
 import { assert, type Clock, FLOW, LIMITS, shorten } from '../../base/index.ts'
-import { commandKeys, type KvResult, type Needs, type StateMachine, writeAccess } from '../../machine/index.ts'
+import { commandKeys, type KvResult, type Needs, type StateMachine } from '../../machine/index.ts'
 import { decodeMembershipChange, type Entry } from '../../raft/index.ts'
 import type { DataKey, DataReader, DataWriter, FlushControl, GroupStates, ViewPinning } from '../../storage/index.ts'
 import type { ContentionManager } from '../contention/contention-manager.ts'
@@ -238,14 +238,14 @@ export class Applier {
     const call = replica.writes.applied(entry.index, entry.term, (lost) => rejectOverwritten(lost, replica))
     if (call === undefined) return
     if (result.kind === 'locked') {
-      this.#contention.waitForLock(replica, call, result, writeAccess(entry.data, result.key))
+      if (replica.isLeader) this.#contention.waitToWrite(replica, call)
+      else rejectOverwritten(call, replica)
       return
     }
     if (result.kind === 'malformed' && result.oversized !== undefined) {
       respondWithError(call, commandTooLarge(replica.group, result.reason, result.oversized))
       return
     }
-    if (result.kind === 'conflict') this.#contention.conflictApplied(replica)
     replica.load.wrote(entry.data, result)
     const committedMs = replica.queue.committedMs
     const { request } = call

@@ -9,7 +9,7 @@ import type {
   RpcRecorder,
   Tracer,
 } from '../../base/index.ts'
-import type { StateMachine } from '../../machine/index.ts'
+import type { LockConflict, StateMachine } from '../../machine/index.ts'
 import type { Reply } from '../../protocol/index.ts'
 import type { Entry } from '../../raft/index.ts'
 import type { DataStore, LogStore, LogStoreError } from '../../storage/index.ts'
@@ -21,8 +21,10 @@ import type { RaftSettings, Replica } from '../replica/replica.ts'
 export interface LoopHooks {
   /** A replica became active while all were quiescent. */
   becameActive(): void
-  /** A write has left the admission queue, and must be validated again. */
+  /** A write has waited for admission or for another transaction, and must be validated again. */
   resume(call: Call): void
+  /** A lock has blocked a request for so long that its coordinator may be dead. */
+  resolveLock(lock: LockConflict): void
   /** Reports the response to an accepted call, also between turns. */
   responded(call: Call): void
   /** A replica's leader or role changed. */

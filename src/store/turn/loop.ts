@@ -171,7 +171,9 @@ export class Loop {
     })
     this.contention = new ContentionManager({
       ...options,
-      resubmit: (replica, call) => this.#resubmit(replica, call),
+      wake,
+      resubmit: (call) => this.#hooks.resume(call),
+      resolve: (lock) => this.#hooks.resolveLock(lock),
       proposeSoon: (replica) => this.#proposeSoon(replica),
     })
     this.#applier = new Applier(
@@ -216,12 +218,6 @@ export class Loop {
     this.recentlyActive.add(replica)
     this.#reader.serve(replica, calls)
     this.#schedule()
-  }
-
-  /** Submits a request again after it has waited for another transaction. */
-  #resubmit(replica: Replica, call: Call): void {
-    if (call.request.kind !== 'write') this.submitRead(replica, call)
-    else if (this.admission.admit(replica, call, call.request)) this.submitWrite(replica, call)
   }
 
   #newTicker(): TickScheduler {
@@ -326,7 +322,7 @@ export class Loop {
     this.liveness.replicaRemoved(replica)
     this.#ticker.resume()
     this.polls.replicaRemoved(replica)
-    this.contention.replicaRemoved(replica)
+    this.contention.leadershipLost(replica)
     this.#snapshots.drop(replica)
   }
 
@@ -369,7 +365,6 @@ export class Loop {
         this.isolateFault(replica, error)
       }
     }
-    this.contention.endTurn()
     this.#sync()
     this.admission.dispatch(this.#nowMs)
     this.#applyReads.dispatch()
@@ -548,7 +543,7 @@ export class Loop {
       rejectReads(replica)
       this.polls.leadershipLost(replica)
       this.#outgoing.snapshots?.cancel(replica)
-      this.contention.abandonProposals(replica)
+      this.contention.leadershipLost(replica)
       // The next turn redirects the queued writes to the new leader.
       if (replica.writes.hasQueued) this.wake(replica)
     }

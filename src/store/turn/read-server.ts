@@ -11,6 +11,7 @@ import {
   decodeTransactionRecord,
   type KvRecord,
   type LockConflict,
+  NO_ACCESS,
   transactionRecordRow,
 } from '../../machine/index.ts'
 import {
@@ -23,7 +24,6 @@ import {
 } from '../../protocol/index.ts'
 import type { DataKey, DataReader, ScanOptions, ScanPage } from '../../storage/index.ts'
 import type { ContentionManager } from '../contention/contention-manager.ts'
-import { getAccess, scanAccess } from '../contention/lock-priority.ts'
 import { type Call, respondWithError } from '../replica/call.ts'
 import { corruptionIn, rethrow } from '../replica/corruption.ts'
 import { notLeader, replicaDamaged, replicaReplaced, responseTooLarge, staleEpoch } from '../replica/errors.ts'
@@ -114,23 +114,28 @@ export class ReadServer {
     }
   }
 
-  /**
-   * Serves the read again once there is memory. It stays confirmed, because the replica's data only gets newer, unless
-   * that data is replaced or passes to another shard.
-   */
+  /** Serves the read again once there is memory. */
   #defer(replica: Replica, call: Call, cost: number): void {
+    this.#scheduler.wait(call, cost, this.#resumption(replica, call))
+  }
+
+  /**
+   * A read that waits stays confirmed, because the replica's data only gets newer, unless that data is replaced or passes
+   * to another shard.
+   */
+  #resumption(replica: Replica, call: Call): () => void {
     const { dataGeneration } = replica
-    this.#scheduler.wait(call, cost, () => {
+    return () => {
       if (replica.isReadable && replica.dataGeneration === dataGeneration) this.serve(replica, [call])
       else respondWithError(call, replicaReplaced(replica.group))
-    })
+    }
   }
 
   #get(replica: Replica, call: Call, request: GetRequest, confirmedMs: number, asOfMs: number): void {
-    const { keys, precedence } = request
+    const { keys } = request
     const conflict = replica.machine.locks?.againstAny(keys, 'read')
     // Any other get may still have to wait after a hit. It is probed first, so that its keys are copied and counted once.
-    if (keys.length === 1 && conflict === undefined && precedence === undefined)
+    if (keys.length === 1 && conflict === undefined)
       if (this.#getFromMemory(replica, call, keys, confirmedMs, asOfMs)) return
     let misses = 0
     let copiedBytes = 0
@@ -144,12 +149,9 @@ export class ReadServer {
       this.#defer(replica, call, cost)
       return
     }
-    const [key] = keys
-    if (precedence !== undefined && key !== undefined && replica.isLeader)
-      if (!this.#contention.admitRead(replica, call, key, precedence)) return
     if (conflict !== undefined) {
       if (request.consistency === 'linearizable') {
-        this.#locked(replica, call, conflict, getAccess(keys))
+        this.#locked(replica, call, { ...NO_ACCESS, reads: new Set(keys) })
         return
       }
       asOfMs = Number.NEGATIVE_INFINITY
@@ -274,7 +276,7 @@ export class ReadServer {
     this.#scanPage(replica, call, request, request.voucher?.unseen, (page, conflict) => {
       const isStale = request.consistency === 'stale'
       if (conflict !== undefined && !isStale) {
-        this.#locked(replica, call, conflict, pageAccess(request, page))
+        this.#locked(replica, call, pageAccess(request, page))
         return
       }
       const returned = request.countOnly === true ? page.items.slice(-1) : page.items
@@ -302,7 +304,7 @@ export class ReadServer {
     const revision = replica.machine.revision ?? 0
     this.#scanPage(replica, call, { ...request, reverse: false }, undefined, (page, conflict) => {
       if (conflict !== undefined) {
-        this.#locked(replica, call, conflict, pageAccess({ ...request, reverse: false }, page))
+        this.#locked(replica, call, pageAccess({ ...request, reverse: false }, page))
         return
       }
       const items = page.items.map(({ key, value }): Item => ({ key, ...readRecord(value) }))
@@ -328,8 +330,8 @@ export class ReadServer {
   }
 
   /** Only the leader lets requests wait for locks, because it learns of their release first. */
-  #locked(replica: Replica, call: Call, conflict: LockConflict, access: Access): void {
-    if (replica.isLeader) this.#contention.waitForLock(replica, call, conflict, access)
+  #locked(replica: Replica, call: Call, access: Access): void {
+    if (replica.isLeader) this.#contention.waitToRead(replica, call, access, this.#resumption(replica, call))
     else respondWithError(call, notLeader(replica.group, replica.leaderStore))
   }
 
@@ -419,8 +421,8 @@ type PageRequest = Pick<ScanOptions, 'start' | 'end' | 'reverse' | 'itemsMax' | 
 /** The part of the requested range that the page covers. */
 function pageAccess({ start, end, reverse }: PageRequest, { items, more }: ScanPage): Access {
   const last = more ? items.at(-1)?.key : undefined
-  if (last === undefined) return scanAccess(start, end)
-  return reverse ? scanAccess(last, end) : scanAccess(start, `${last}\0`)
+  if (last === undefined) return { ...NO_ACCESS, scanned: [{ start, end }] }
+  return { ...NO_ACCESS, scanned: [reverse ? { start: last, end } : { start, end: `${last}\0` }] }
 }
 
 /** Whether the page covers `key`, present or not. The key must lie in the requested range. */

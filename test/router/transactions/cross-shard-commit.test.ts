@@ -131,8 +131,7 @@ test('without revisions a commit returns before resolution, and no read sees the
 })
 
 for (const contested of ['a', 'x']) {
-  const isHome = contested === 'a'
-  test(`the winner of a contested key in ${isHome ? 'the deciding shard is answered before' : 'another shard is answered when'} its parts are finished`, async () => {
+  test(`the winner of a contested key in ${contested === 'a' ? 'the primary' : 'another'} shard is answered at its commit point`, async () => {
     await TestCluster.with(OPTIONS, async (cluster) => {
       const { router } = cluster
       await router.commit(writing(put('a', '0'), put('x', '0')), {})
@@ -145,7 +144,7 @@ for (const contested of ['a', 'x']) {
       const { results } = await commit((await read(cluster, contested)).check, '3')
       const written = await read(cluster, 'x')
       assert.equal(written.value, '3')
-      assert.deepEqual(results[1], { kind: 'put', revision: isHome ? 0 : written.check.revision })
+      assert.deepEqual(results[1], { kind: 'put', revision: 0 })
       await settled(cluster)
     })
   })

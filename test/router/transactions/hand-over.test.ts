@@ -20,8 +20,6 @@ class Fixture {
   readonly finishes: boolean[] = []
   /** The key that fails validation. */
   overtaken: Key | undefined
-  /** The number of commits that meet a lock conflict. */
-  rejections = 0
   isFinishing = true
   readonly #made = makeRouter((request) => this.#answer(request))
   readonly clock = this.#made.clock
@@ -70,8 +68,7 @@ class Fixture {
 
   #answer(request: Request): Reply | undefined {
     const epoch = this.#made.map.shards[0]?.epoch ?? assert.fail('no shard')
-    if (request.kind === 'get')
-      return { kind: 'get', values: [{ revision: 1, value: Uint8Array.of() }], timing: TIMING, epoch, stalenessMs: 0 }
+    if (request.kind === 'await-barrier') return { kind: 'turn', gainedMs: 0, invalidated: undefined }
     assert.ok(request.kind === 'write', request.kind)
     const said = (result: KvResult): Reply => ({ kind: 'write', result, timing: TIMING, epoch })
     const { kind } = decodeKvCommand(request.command)
@@ -82,15 +79,14 @@ class Fixture {
     assert.equal(request.isDeferrable, undefined)
     if (this.overtaken === (kind === 'prepare' ? 'x' : 'a')) return said({ kind: 'conflict', index: 0 })
     if (kind === 'prepare') return said({ kind: 'prepared', number: 2, results: [PUT] })
-    if (this.rejections-- > 0) return said({ kind: 'decided', isCommitted: false, clockMs: 0, results: [] })
     return said({ kind: 'decided', isCommitted: true, clockMs: 0, results: [PUT] })
   }
 }
 
-test('a contended commit responds after a further quarter of its duration, and may defer resolution', async () => {
+test('a contended commit responds at the commit point, and may defer resolution', async () => {
   const fixture = new Fixture()
   await fixture.lose('a')
-  assert.equal(await fixture.answerDelay(), 0.5)
+  assert.equal(await fixture.answerDelay(), 0)
   assert.deepEqual(fixture.finishes, [true])
 })
 
@@ -100,7 +96,7 @@ test('an uncontended commit responds at the commit point and does not defer reso
   assert.deepEqual(fixture.finishes, [false])
 })
 
-test('resolution is awaited if the caller needs revisions or a contended key is still locked', async () => {
+test('resolution is not deferred if the caller needs revisions or a contended key is still locked', async () => {
   const cases: readonly { lost: readonly Key[]; options: WriteCallOptions }[] = [
     { lost: ['a'], options: { revisions: true } },
     { lost: ['x'], options: {} },
@@ -109,15 +105,7 @@ test('resolution is awaited if the caller needs revisions or a contended key is 
   for (const { lost, options } of cases) {
     const fixture = new Fixture()
     for (const key of lost) await fixture.lose(key)
-    assert.ok((await fixture.answerDelay(options)) > 900, `answered early after losing ${lost}`)
+    assert.equal((await fixture.answerDelay(options)) > 900, options.revisions === true, `after losing ${lost}`)
     assert.deepEqual(fixture.finishes, [false])
   }
-})
-
-test('an attempt that has locked the key in the deciding shard too defers nothing', async () => {
-  const fixture = new Fixture()
-  await fixture.lose('a')
-  fixture.rejections = 2
-  await answer(fixture.clock, fixture.commit({}))
-  assert.deepEqual(fixture.finishes, [false, false, false, false])
 })

@@ -25,7 +25,7 @@ const peek = (key: string): Uint8Array | null | undefined =>
 
 test('only a read of an overwritten revision is rejected early', () => {
   const contention = new ConflictFilter({ peek })
-  const conflict = { index: 0, key: 'a' }
+  const conflict = 0
   assert.deepEqual(evaluate(contention, transaction('a', 4, 'x')), conflict)
   assert.equal(evaluate(contention, transaction('a', 5, 'x')), undefined)
   assert.equal(evaluate(contention, transaction('a', 6, 'y')), undefined, 'it may be in the log already')

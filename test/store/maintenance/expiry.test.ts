@@ -197,6 +197,8 @@ function stampedBy(time: { low: () => number | undefined; high: () => number | u
     storeId: 's1',
     clock: new VirtualClock(),
     data: { peek: () => undefined },
+    wake: () => assert.fail(),
+    resolve: () => assert.fail(),
     resubmit: () => assert.fail(),
     proposeSoon: () => assert.fail(),
   })

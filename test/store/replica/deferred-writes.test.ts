@@ -1,7 +1,10 @@
 /** A deferrable write is held until another write arrives, a request depends on it, or a timeout expires. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { LockConflict } from '../../../src/machine/index.ts'
+import { KeyMap } from '../../../src/base/index.ts'
+import { NO_ACCESS } from '../../../src/machine/index.ts'
+import { newLockSet } from '../../../src/machine/kv/txn/lock-set.ts'
+import { LockTable } from '../../../src/machine/kv/txn/lock-table.ts'
 import { type Call, LocalCall } from '../../../src/store/replica/call.ts'
 import type { Replica } from '../../../src/store/replica/replica.ts'
 import { WaitingWrites } from '../../../src/store/replica/waiting-writes.ts'
@@ -9,10 +12,7 @@ import { WriteBarrier } from '../../../src/store/replica/write-barrier.ts'
 import { VirtualClock } from '../../support/clocks/virtual-clock.ts'
 import { bareLoop, stubReplica } from '../bare-loop.ts'
 
-const LOCK: LockConflict = {
-  key: 'x',
-  holder: { id: 'somebody        ', home: 'a', deadlineMs: 10_000, part: 1, number: 7 },
-}
+const HOLDER = { id: 'somebody        ', home: 'a', deadlineMs: 10_000, part: 1, number: 7 }
 
 function setUp() {
   const clock = new VirtualClock()
@@ -72,7 +72,8 @@ test('a write is not deferred if its shard has queued writes', () => {
 test('a lock wait releases deferred writes and prevents new deferrals', () => {
   const { loop, one, call, write } = setUp()
   const before = write(one, true)
-  loop.contention.waitForLock(one, call(), LOCK, { keys: new Map(), ranges: [] })
+  Object.assign(one.machine, { locks: new LockTable([newLockSet(HOLDER, new KeyMap([['x', 'write']]), [])]) })
+  loop.contention.waitToRead(one, call(), { ...NO_ACCESS, reads: new Set(['x']) }, () => {})
   assertQueued(one, [before])
   assertQueued(one, [write(one, true)])
 })

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { FLOW, LIMITS, MemoryBudget } from '../../../src/base/index.ts'
-import type { LockConflict } from '../../../src/machine/index.ts'
 import { FORMAT_EXPIRE } from '../../../src/machine/kv/expire-command.ts'
 import { FORMAT_DECIDE, FORMAT_FINISH, FORMAT_PREPARE } from '../../../src/machine/kv/txn/two-phase-commands.ts'
+import { writeRequest } from '../../../src/router/write-shapes.ts'
 import { ContentionManager } from '../../../src/store/contention/contention-manager.ts'
 import { type Call, LocalCall } from '../../../src/store/replica/call.ts'
 import type { Replica } from '../../../src/store/replica/replica.ts'
@@ -19,7 +19,6 @@ import { TestCluster } from '../../support/cluster/test-cluster.ts'
 const MiB = 2 ** 20
 const VALUE = new Uint8Array(MiB)
 const SMALL = new Uint8Array(100)
-const ACCESS = { keys: new Map(), ranges: [] }
 const LARGE = { command: VALUE }
 const WINDOW_WRITES = FLOW.shardWindowBytes / MiB
 const step = (format: number, bytes = MiB) => ({ command: Buffer.alloc(bytes, format) })
@@ -159,8 +158,8 @@ test('a write that waits for a lock frees its window once', () => {
   const shard = leader()
   const [first = assert.fail()] = writeMany(10, shard, LARGE)
   const data = { peek: () => undefined }
-  const contention = new ContentionManager({ storeId: 's1', clock, data, resubmit() {}, proposeSoon() {} })
-  contention.waitForLock(shard, first, {} as LockConflict, ACCESS)
+  const effects = { wake() {}, resolve() {}, resubmit() {}, proposeSoon() {} }
+  new ContentionManager({ storeId: 's1', clock, data, ...effects }).waitToWrite(shard, first)
   advance(1)
   assert.equal(admitted.length, 5)
   answer(0)
@@ -327,11 +326,15 @@ test('a write is charged again after a lock wait', () =>
     await cluster.router.put('k', SMALL, ALWAYS, {})
     const { loop, map } = cluster.store('s1')
     const replica = await cluster.leader(map.map.shards[0]?.id ?? assert.fail())
-    // The stale epoch keeps the command out of the log.
-    const request = { kind: 'write', shard: replica.group, rangeEpoch: 99, ...LARGE } as const
+    const request = writeRequest(
+      replica.shard,
+      [{ kind: 'put', key: 'k', value: VALUE, condition: ALWAYS }],
+      false,
+      undefined,
+    )
     const call = new LocalCall(request, systemClock.nowMs(), 1_000, () => {})
     assert(loop.admission.accept(call) && loop.admission.admit(replica, call, request))
-    loop.contention.waitForLock(replica, call, { holder: 'resolved' } as never as LockConflict, ACCESS)
+    loop.contention.waitToWrite(replica, call)
     loop.contention.wakeWaiters(replica)
     assert.notEqual(call.charge, undefined)
   }))

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { KeyMap, MemoryBudget, SuspendAwareClock, silentTracer } from '../../../src/base/index.ts'
-import { encodeRecord, type LockConflict } from '../../../src/machine/index.ts'
+import { type Access, blockingLocks, encodeRecord, type LockConflict } from '../../../src/machine/index.ts'
 import { newLockSet } from '../../../src/machine/kv/txn/lock-set.ts'
 import { LockTable } from '../../../src/machine/kv/txn/lock-table.ts'
 import type { LockMode } from '../../../src/machine/kv/txn/lock-types.ts'
@@ -77,8 +77,8 @@ async function answerTo(kind: 'get' | 'scan' | 'list', rangeEpoch: number, about
     new TracedWrites(silentTracer, new VirtualClock()),
     {} as ChangePolls,
     {
-      waitForLock: (_replica: Replica, call: LocalCall, met: LockConflict) => {
-        about.waits?.(met)
+      waitToRead: ({ machine }: Replica, call: LocalCall, access: Access) => {
+        for (const lock of blockingLocks(machine.locks ?? assert.fail(), access)) about.waits?.(lock)
         call.respond({ kind: 'done' })
       },
     } as unknown as ContentionManager,

@@ -197,24 +197,26 @@ const voucher = fc.option(fc.record({ replica: u48, term: u53, unseen }, { requi
   nil: undefined,
 })
 
-const precedence = fc.option(
-  fc.record({ name: u48, revision: u53, remainingMs: fc.nat() }, { requiredKeys: ['name', 'revision'] }),
-  { nil: undefined },
-)
+const ticket = fc.record({
+  id: u32,
+  isReturning: fc.boolean(),
+  startedMs: u48,
+  ageMs: u32,
+  remainingMs: u32,
+  workMs: u32,
+})
 
 export const hotRequest: fc.Arbitrary<Request> = fc
-  .tuple(bareRequest, voucher, fc.boolean(), precedence, fc.boolean())
-  .map(([bare, word, isAsked, wish, isDeferrable]) => {
+  .tuple(bareRequest, voucher, fc.boolean(), ticket, fc.boolean())
+  .map(([bare, word, isAsked, ticket, isDeferrable]) => {
     if (bare.kind === 'write') {
       const origin = { start: '', end: '\xff'.repeat(255), token: 'app' }
-      const write = isAsked ? ({ ...bare, withPlace: true, origin } as const) : bare
+      const write = isAsked ? ({ ...bare, withPlace: true, origin, ticket, isOverdue: true } as const) : bare
       return isDeferrable ? { ...write, isDeferrable, usesReserve: true, isControl: true, tokenName: 'app' } : write
     }
     const request = isAsked && (bare.kind === 'get' || bare.kind === 'scan') ? { ...bare, withTtls: true } : bare
     if (!isLinearizableRead(request)) return request
-    const vouched = word === undefined ? request : { ...request, voucher: word }
-    const isOfOne = vouched.kind === 'get' && vouched.keys.length === 1
-    return isOfOne && wish !== undefined ? { ...vouched, precedence: wish } : vouched
+    return word === undefined ? request : { ...request, voucher: word }
   })
 
 const shardHealth = {
@@ -270,6 +272,7 @@ export const coldRequest: fc.Arbitrary<Request> = fc.oneof(
   ),
   fc.record({ kind: fc.constant('admit-barrier' as const), shards: shardsAsked }),
   fc.record({ kind: fc.constant('await-barrier' as const), shard: u48 }),
+  fc.record({ kind: fc.constant('await-barrier' as const), shard: u48, ticket }),
   fc.record({ kind: fc.constant('end-drain' as const), round: u32 }),
   fc.record(
     { kind: fc.constant('drain' as const), shards: shardsAsked, round: u32 },
@@ -579,6 +582,7 @@ export const coldReply: fc.Arbitrary<Reply> = fc.oneof(
   fc.record({ kind: fc.constant('identity' as const), instance: fc.option(life, { nil: undefined }) }),
   fc.record({ kind: fc.constant('error' as const), error: errorOf }),
   fc.record({ kind: fc.constant('done' as const) }),
+  fc.record({ kind: fc.constant('turn' as const), gainedMs: u32, invalidated: fc.option(u32, { nil: undefined }) }),
   fc.record({ kind: fc.constant('cached-settings' as const), config }),
   fc.record({ kind: fc.constant('locks' as const), locks: fc.array(lock, { maxLength: 3 }) }),
   fc.record({

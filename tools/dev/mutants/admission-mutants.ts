@@ -86,8 +86,8 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     id: 'hold the window during a lock wait',
     area: 'admission',
     file: 'src/store/contention/contention-manager.ts',
-    before: 'call.observer?.release(call)\n    if (!this.#priority.tryWait',
-    after: 'if (!this.#priority.tryWait',
+    before: 'call.observer?.release(call)\n    const wait = { call, access: this',
+    after: 'const wait = { call, access: this',
     breaks: 'a write that waits for a lock does not block others',
   },
   {
@@ -118,8 +118,9 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     id: 'skip admission after a lock wait',
     area: 'admission',
     file: 'src/store/turn/loop.ts',
-    before: 'if (this.admission.admit(replica, call, call.request)) ',
-    after: '',
+    before: 'resubmit: (call) => this.#hooks.resume(call),',
+    after:
+      "resubmit: (call) => this.submitWrite(present(this.#replicas.get((call.request as { shard: number }).shard), 'a replica'), call),",
     breaks: 'every bulk write in flight is charged',
   },
   {

@@ -2,6 +2,7 @@
 
 import { z } from 'zod'
 import { isEmptyRange, LIMITS, rangeContains } from '../../../base/index.ts'
+import { turnOf } from '../../../protocol/calls/index.ts'
 import type { TxnCondition, TxnRequest } from '../../../router/index.ts'
 import { decodeDocument, documentTypeOf, Fields, MSGPACK_TYPE, responseTypeOf } from '../../encoding/document.ts'
 import { keyField, valueBytes } from '../../encoding/values.ts'
@@ -90,6 +91,7 @@ export async function runTransaction(exchange: Exchange): Promise<void> {
     exchange.callOptions({
       idempotencyKey,
       revisions,
+      turn: turnOf(exchange.requestHeaders['content-type']),
       trace: exchange.span?.context,
       witness: exchange,
       signal: exchange.signal,

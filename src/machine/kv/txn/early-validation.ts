@@ -20,12 +20,6 @@ export function comparisonOf(command: Uint8Array): Comparison | undefined {
   return { checks, ranges, written: operations.map(({ key }) => key) }
 }
 
-/** Returns undefined unless the command is a prepare. */
-export function lockedBy(command: Uint8Array): Comparison | undefined {
-  const transaction = transactionStepOf(command) === 'prepare' ? transactionIn(command) : undefined
-  return transaction && { ...transaction, written: transaction.operations.map(({ key }) => key) }
-}
-
 /**
  * Whether the record is newer than the revision read. If the key was or is absent, only applying the entry can decide.
  */

@@ -1,33 +1,10 @@
 /** Finds the locks that conflict with a command before it is applied. */
-import type { Key } from '../../../../shard-map/index.ts'
 import { KeyMap } from '../../../base/index.ts'
-import type { KeyRange } from '../../../storage/index.ts'
 import type { FoundKey } from '../../machine.ts'
-import { decodeKvCommand, operationsOf, transactionOf } from '../command.ts'
 import { isWrite } from '../operation-table.ts'
 import type { KvCommand, KvOperation, KvTransaction } from '../types.ts'
 import type { LockConflict, LockTable } from './lock-table.ts'
 import type { LockMode } from './lock-types.ts'
-
-/** What a request needs to find unlocked: keys to read or write, and ranges to read. */
-export interface Access {
-  readonly keys: ReadonlyMap<Key, LockMode>
-  readonly ranges: readonly KeyRange[]
-}
-
-/** The access of a write that has hit a lock on `blocked`. A range delete needs only that key to make progress. */
-export function writeAccess(command: Uint8Array, blocked: Key): Access {
-  const decoded = decodeKvCommand(command)
-  if (decoded.kind === 'malformed') return { keys: new Map([[blocked, 'write']]), ranges: [] }
-  const { checks = [], ranges = [] } = transactionOf(decoded.kind === 'once' ? decoded.command : decoded) ?? {}
-  const keys = new Map<Key, LockMode>(checks.map(({ key }) => [key, 'read']))
-  for (const operation of operationsOf(decoded))
-    if (isWrite(operation)) keys.set(operation.key, 'write')
-    else if (!keys.has(operation.key)) keys.set(operation.key, 'read')
-  if (decoded.kind === 'ingest') for (const key of decoded.block.keys) keys.set(key, 'write')
-  if (keys.size + ranges.length === 0) keys.set(blocked, 'write')
-  return { keys, ranges }
-}
 
 /** The lock mode for each key in the read and write sets. Ranges are locked separately. */
 export function modesOf({ checks, operations }: KvTransaction): KeyMap<LockMode> {

@@ -1,0 +1,441 @@
+/**
+ * Reservations give a contended key to each request that needs it, in bounded time. Without them, overlapping locks
+ * starve a request, because one transaction's `finish` and the next one's `prepare` are applied together. Optimistic
+ * transactions starve too, because the fastest caller always wins, and n losers that retry together cost n runs per
+ * commit.
+ *
+ * A reservation names the keys that a request reads and writes in one shard. It lives in the leader's memory, ordered
+ * by age, and holds back younger commands that would get in its way. There are two kinds:
+ *
+ * - A *lock wait* is a read, write or expiry that has met a lock. It resumes as soon as its keys are unlocked. Once
+ *   another lock has overtaken it, it joins the shard's next *drain*, during which conflicting prepares are rejected.
+ *   A longer gap follows each drain, so that many blocked readers cost the writers little.
+ * - A *turn* belongs to a transaction that has lost or has met a lock. It is granted when no older reservation and no
+ *   lock is in its way. From its arrival, it holds back conflicting prepares, and transactions that write what it has
+ *   read. It ends when its transaction succeeds in this shard, or *lapses* after twice the time that the transaction
+ *   expects to need. Each lapse lets two waiting turns go, so callers that do not retry cost only logarithmic time.
+ *
+ * A caller that cannot identify its next attempt, such as a plain `txn`, gets an *open* turn. It is short, and goes to
+ * the first such transaction that is not much further from its deadline.
+ *
+ * Invariants:
+ *
+ * - Safety depends on none of this. The state machine validates every command, and a leader change drops everything.
+ * - A waiting request holds no locks. A step of two-phase commit may hold some elsewhere, so it is rejected instead of
+ *   parked, and its coordinator releases them before it asks for turns.
+ * - A transaction has the same age in all shards, and waits only for older ones, so turns cannot deadlock.
+ * - A request waits for at most half of its timeout, so that its outcome stays definite.
+ * - A reservation behind a stuck lock holds nothing back, because that would not free its keys.
+ */
+import { type Clock, LIMITS, NONE, partitionPoint, type Timer } from '../../base/index.ts'
+import {
+  type Access,
+  accessOf,
+  blockingLocks,
+  excludes,
+  invalidates,
+  type KvHolder,
+  type LockConflict,
+  NO_ACCESS,
+} from '../../machine/index.ts'
+import type { ErrorValue, Ticket } from '../../protocol/index.ts'
+import { type Call, respondWithError } from '../replica/call.ts'
+import { locked } from '../replica/errors.ts'
+import type { Replica } from '../replica/replica.ts'
+import { stepOf } from '../replica/write-barrier.ts'
+
+/** Drains take an eighth of the time, as barriers do. */
+const GAP_FACTOR = 7
+/** Leaves a request time for its drain on a slow network. */
+const GAP_MS_MAX = 500
+/** A lock that has blocked a request for half of this time is resolved, and one that outlasts it is stuck. */
+const STUCK_MS = 1_000
+/** Added to the length of every turn. It is the whole length of an open one. */
+const TURN_MARGIN_MS = 20
+/** The longest wait of a transaction without a ticket, whose caller may not intend to retry. */
+const UNTICKETED_WAIT_MS = 100
+/** Two times that different processes report count as equal within this tolerance. */
+const SKEW_MS = 500
+const SWEEP_MS = 10
+/** The rank of a lock wait that holds nothing back. */
+const LAST = Number.MAX_SAFE_INTEGER
+
+/** A transaction's ticket in this leader's time. */
+interface Contender {
+  readonly id: number | undefined
+  readonly isReturning: boolean
+  readonly rank: number
+  readonly deadlineMs: number
+  readonly turnMs: number
+}
+
+export interface Wait {
+  readonly call: Call
+  readonly access: Access
+  /** Called once, in a turn of the loop, unless the call is rejected. */
+  readonly resume: () => void
+}
+
+export interface TurnWait extends Wait {
+  readonly takesLocks: boolean
+  /** Whether the call resumes, instead of being rejected, if its turn does not come in time. */
+  readonly isOptional: boolean
+  /** Whether the response will send the caller back to its reads. */
+  readonly isLost: () => boolean
+}
+
+class Reservation {
+  readonly access: Access
+  /** Undefined for a lock wait. */
+  readonly turn: (Contender & Omit<TurnWait, keyof Wait>) | undefined
+  /** Undefined once it is granted. */
+  wait: Wait | undefined
+  /** The start of its transaction or drain, on the wall clock. */
+  rank: number
+  /** The end of its wait or, once it is granted, of its life. */
+  untilMs: number
+  /** The locks that blocked it when it last looked. */
+  locks: LockConflict[] = []
+  /** An older reservation that it waits for. Caching it makes a long queue cheap to advance. */
+  blocker: Reservation | undefined
+  isOvertaken = false
+  isStuck = false
+  isOpen = false
+  skipsQueue = false
+  isOver = false
+
+  constructor(wait: Wait, turn: Reservation['turn'], untilMs: number) {
+    this.access = wait.access
+    this.turn = turn
+    this.wait = wait
+    this.rank = turn?.rank ?? LAST
+    this.untilMs = untilMs
+  }
+
+  /** Whether it holds back a younger command. */
+  blocks(access: Access, takesLocks: boolean): boolean {
+    if (this.isOver || this.isStuck) return false
+    return takesLocks ? excludes(access, this.access) : this.turn !== undefined && invalidates(access, this.access)
+  }
+}
+
+interface Queue {
+  /** Oldest first. */
+  all: Reservation[]
+  /** Set during a drain. */
+  drainStartedMs: number | undefined
+  nextDrainMs: number
+}
+
+export interface ReservationOptions {
+  readonly storeId: string
+  readonly clock: Clock
+  /** Gives the replica a turn of the loop, which calls `advance`. */
+  readonly wake: (replica: Replica) => void
+  /** A request has started to wait for a lock. */
+  readonly onBlocked: () => void
+  /** Starts resolving a lock whose coordinator may be dead. */
+  readonly resolve: (lock: LockConflict) => void
+}
+
+export class Reservations {
+  readonly #options: ReservationOptions
+  readonly #clock: Clock
+  readonly #queues = new Map<Replica, Queue>()
+  /** The reservation that a call has used, which ends with its result. */
+  readonly #used = new WeakMap<Call, Reservation>()
+  readonly #accesses = new WeakMap<Call, Access>()
+  /** When each lock first blocked a request. */
+  readonly #blocking = new WeakMap<KvHolder, { readonly sinceMs: number; isResolving: boolean }>()
+  #timer: Timer | undefined
+
+  constructor(options: ReservationOptions) {
+    this.#options = options
+    this.#clock = options.clock
+  }
+
+  isLockAwaited(replica: Replica): boolean {
+    return this.#queues.get(replica)?.all.some(({ locks }) => locks.length > 0) === true
+  }
+
+  /** The access of a write request. */
+  accessOf(call: Call): Access {
+    const access =
+      this.#accesses.get(call) ?? (call.request.kind === 'write' ? accessOf(call.request.command) : NO_ACCESS)
+    this.#accesses.set(call, access)
+    return access
+  }
+
+  /** Parks a request until its keys are unlocked. */
+  waitForLock(replica: Replica, wait: Wait, isOvertaken: boolean): void {
+    const reservation = new Reservation(wait, undefined, lastWaitMs(wait.call))
+    reservation.isOvertaken = isOvertaken
+    this.#findLocks(replica, reservation)
+    this.#add(replica, reservation)
+  }
+
+  /**
+   * Parks a transaction's request until its turn, which replaces its earlier turn in this shard. Returns the age that it
+   * gains by taking an open turn.
+   */
+  waitForTurn(replica: Replica, wait: TurnWait, ticket: Ticket | undefined): number {
+    const { call, access, takesLocks, isOptional, isLost } = wait
+    const contender = this.#contenderOf(call, ticket)
+    // A loser has just used the open turn, if any.
+    const own = this.#turnOf(replica, contender, isOptional ? undefined : access)
+    if (own !== undefined) this.#end(replica, own)
+    const rank = own?.isOpen === true ? Math.min(own.rank, contender.rank) : contender.rank
+    const untilMs = isOptional ? lastOptionalWaitMs(call, ticket) : lastWaitMs(call)
+    this.#add(replica, new Reservation(wait, { ...contender, rank, takesLocks, isOptional, isLost }, untilMs))
+    return Math.ceil(contender.rank - rank)
+  }
+
+  /** Ends the turn of a transaction that has given up. */
+  release(replica: Replica, call: Call, ticket: Ticket): void {
+    const own = this.#turnOf(replica, this.#contenderOf(call, ticket), undefined)
+    if (own === undefined || own.isOpen) return
+    this.#end(replica, own)
+    this.#options.wake(replica)
+  }
+
+  /** Whether a write may be proposed now, or is held back by an older reservation. */
+  admits(replica: Replica, call: Call): boolean {
+    const { request } = call
+    const queue = this.#queues.get(replica)
+    if (queue === undefined || request.kind !== 'write') return true
+    const resumed = this.#used.get(call)
+    if (resumed !== undefined && resumed.turn === undefined) resumed.isOver = true
+    const { ticket, command } = request
+    const step = stepOf(replica.machine, call)
+    if (ticket === undefined && step !== undefined) {
+      // A coordinator of 0.7.0 cannot ask for a turn, so it yields only to drains.
+      if (step !== 'prepare' || request.isOverdue === true) return true
+      return !queue.all.some((each) => isDraining(each) && each.blocks(this.accessOf(call), true))
+    }
+    if (ticket === undefined && !(queue.all.some(({ turn }) => turn) && replica.machine.comparison?.(command)))
+      return true
+    const nowMs = this.#clock.nowMs()
+    const access = this.accessOf(call)
+    const contender = this.#contenderOf(call, ticket)
+    const own = this.#turnOf(replica, contender, access)
+    const isOverdue = step === undefined ? nowMs >= lastOptionalWaitMs(call, ticket) : request.isOverdue === true
+    const position = own === undefined ? partitionPoint(queue.all, contender.rank, isNoYounger) : queue.all.indexOf(own)
+    if (!isOverdue && olderBlocker(queue, position, access, step === 'prepare')) return false
+    if (own !== undefined) this.#use(own, call)
+    return true
+  }
+
+  /** Ends the turn that a write has used, unless its transaction will try again. */
+  applied(replica: Replica, call: Call, willRetry: boolean): void {
+    const used = this.#queues.has(replica) ? this.#used.get(call) : undefined
+    if (used === undefined) return
+    if (willRetry && used.turn !== undefined) used.untilMs = this.#clock.nowMs() + turnLengthMs(used, used.turn)
+    else used.isOver = true
+  }
+
+  /** Grants, rejects and ends the replica's reservations. Called in each of its turns, after applying. */
+  advance(replica: Replica): void {
+    const queue = this.#queues.size === 0 ? undefined : this.#queues.get(replica)
+    if (queue === undefined) return
+    const nowMs = this.#clock.nowMs()
+    // A resumed request may be parked again at once, so the queue is updated first.
+    const actions: (() => void)[] = []
+    for (const [position, reservation] of queue.all.entries()) {
+      const { wait, turn } = reservation
+      if (reservation.isOver) continue
+      if (wait !== undefined && isNext(queue, reservation, position) && this.#isUnlocked(replica, reservation, wait)) {
+        this.#grant(reservation, wait)
+        actions.push(wait.resume)
+      } else if (nowMs >= reservation.untilMs) {
+        reservation.isOver = true
+        if (wait === undefined) skipTwoBehind(queue, reservation)
+        else if (turn?.isOptional === true) actions.push(wait.resume)
+        else actions.push(() => this.#reject(replica, wait.call, reservation.locks.at(-1)))
+      }
+    }
+    queue.all = queue.all.filter(({ isOver }) => !isOver)
+    this.#paceDrains(queue, nowMs)
+    queue.all.sort((one, other) => one.rank - other.rank)
+    if (queue.all.length === 0 && nowMs >= queue.nextDrainMs) this.#queues.delete(replica)
+    for (const action of actions) action()
+  }
+
+  /** Rejects the waiting requests of a replica that no longer leads. */
+  drop(replica: Replica, error: ErrorValue): void {
+    const all = this.#queues.get(replica)?.all ?? NONE
+    this.#queues.delete(replica)
+    for (const { wait, isOver } of all) if (wait !== undefined && !isOver) respondWithError(wait.call, error)
+  }
+
+  close(error: ErrorValue): void {
+    this.#timer?.cancel()
+    for (const replica of this.#queues.keys()) this.drop(replica, error)
+  }
+
+  #add(replica: Replica, reservation: Reservation): void {
+    const queue = this.#queues.get(replica) ?? { all: [], drainStartedMs: undefined, nextDrainMs: 0 }
+    this.#queues.set(replica, queue)
+    queue.all.splice(partitionPoint(queue.all, reservation.rank, isNoYounger), 0, reservation)
+    this.#options.wake(replica)
+    this.#timer ??= this.#clock.after(SWEEP_MS, this.#sweep)
+  }
+
+  /** Ends a turn. Its request may still be waiting, if the transaction has abandoned it. */
+  #end(replica: Replica, reservation: Reservation): void {
+    reservation.isOver = true
+    if (reservation.wait !== undefined) this.#reject(replica, reservation.wait.call, undefined)
+  }
+
+  #grant(reservation: Reservation, { call }: Wait): void {
+    const { turn } = reservation
+    reservation.wait = undefined
+    if (turn !== undefined) {
+      reservation.isOpen = !turn.isReturning && (turn.id === undefined || turn.isLost())
+      reservation.untilMs = this.#clock.nowMs() + turnLengthMs(reservation, turn)
+    } else if (reservation.isOvertaken && call.request.kind === 'write') {
+      // Prepares that are already queued would take the keys before the write is proposed.
+      reservation.rank = Math.min(reservation.rank, this.#clock.wallMs())
+      this.#use(reservation, call)
+    } else reservation.isOver = true
+  }
+
+  /** Keeps a granted reservation for a write. The limit matters only if the write fails before it is applied. */
+  #use(reservation: Reservation, call: Call): void {
+    if (reservation.wait !== undefined) return
+    reservation.untilMs = Math.max(reservation.untilMs, this.#clock.nowMs() + STUCK_MS)
+    this.#used.set(call, reservation)
+  }
+
+  /** The transaction's own turn or, for its `access`, an open one that it may take. */
+  #turnOf(replica: Replica, { id, isReturning, deadlineMs }: Contender, access: Access | undefined) {
+    const all = this.#queues.get(replica)?.all ?? NONE
+    const own = id === undefined ? undefined : all.find(({ turn, isOver }) => turn?.id === id && !isOver)
+    if (own !== undefined || isReturning || access === undefined) return own
+    return all.find(
+      (each) => each.isOpen && deadlineMs <= (each.turn?.deadlineMs ?? 0) + SKEW_MS && each.blocks(access, false),
+    )
+  }
+
+  /** All leaders use the router's start time, so that they agree on the order, unless its clock is wrong. */
+  #contenderOf({ arrivedMs, deadlineMs }: Call, ticket: Ticket | undefined): Contender {
+    const arrivedWallMs = this.#clock.wallMs() - (this.#clock.nowMs() - arrivedMs)
+    if (ticket === undefined) return { id: undefined, isReturning: false, rank: arrivedWallMs, deadlineMs, turnMs: 0 }
+    const { id, isReturning, startedMs, ageMs, remainingMs, workMs } = ticket
+    const estimateMs = arrivedWallMs - ageMs
+    // The fraction breaks ties.
+    const rank = (Math.abs(startedMs - estimateMs) <= SKEW_MS ? startedMs : estimateMs) + id / 2 ** 32
+    const turnMs = Math.min(2 * workMs, remainingMs, LIMITS.requestTimeoutMsMax)
+    return { id, isReturning, rank, deadlineMs: arrivedMs + remainingMs, turnMs }
+  }
+
+  #isUnlocked(replica: Replica, reservation: Reservation, { call }: Wait): boolean {
+    const { machine, writes, barrier } = replica
+    const { locks, access } = reservation
+    const hadLocks = locks.length > 0
+    for (let last = locks.at(-1); last && machine.locks?.get(last.holder) === undefined; last = locks.at(-1))
+      locks.pop()
+    if (locks.length === 0) {
+      this.#findLocks(replica, reservation)
+      reservation.isOvertaken ||= hadLocks && reservation.locks.length > 0
+    }
+    const lock = reservation.locks.at(-1)
+    reservation.isStuck = lock !== undefined && this.#examine(lock) >= STUCK_MS
+    if (lock !== undefined) return false
+    // A read is served in this turn. Anything else comes after the prepares that are already in the log.
+    if (call.request.kind !== 'write' && reservation.turn === undefined) return true
+    if (call.request.kind === 'await-barrier' && barrier !== undefined) return false
+    const isPending = writes.hasProposed(
+      (other) => stepOf(machine, other) === 'prepare' && excludes(this.accessOf(other), access),
+    )
+    reservation.isOvertaken ||= isPending
+    return !isPending
+  }
+
+  #findLocks({ machine: { locks } }: Replica, reservation: Reservation): void {
+    reservation.locks = locks === undefined ? [] : blockingLocks(locks, reservation.access)
+    for (const lock of reservation.locks) this.#examine(lock)
+    if (reservation.locks.length > 0) this.#options.onBlocked()
+  }
+
+  /** Returns how long a lock has blocked requests, and has it resolved if that is too long for a live coordinator. */
+  #examine(lock: LockConflict): number {
+    const nowMs = this.#clock.nowMs()
+    const blocking = this.#blocking.get(lock.holder) ?? { sinceMs: nowMs, isResolving: false }
+    this.#blocking.set(lock.holder, blocking)
+    if (!blocking.isResolving && nowMs - blocking.sinceMs >= STUCK_MS / 2) {
+      blocking.isResolving = true
+      this.#options.resolve(lock)
+    }
+    return nowMs - blocking.sinceMs
+  }
+
+  /** Ends a drain whose requests have gone, and starts the next one after the gap. */
+  #paceDrains(queue: Queue, nowMs: number): void {
+    if (queue.drainStartedMs !== undefined) {
+      if (queue.all.some(isDraining)) return
+      queue.nextDrainMs = nowMs + Math.min(GAP_MS_MAX, GAP_FACTOR * (nowMs - queue.drainStartedMs))
+      queue.drainStartedMs = undefined
+    }
+    if (nowMs < queue.nextDrainMs) return
+    for (const reservation of queue.all) {
+      if (reservation.rank !== LAST || !reservation.isOvertaken || reservation.isStuck) continue
+      reservation.rank = this.#clock.wallMs()
+      queue.drainStartedMs = nowMs
+    }
+  }
+
+  /** Names the lock, if any, so that the router resolves it too. */
+  #reject({ group }: Replica, call: Call, lock: LockConflict | undefined): void {
+    respondWithError(call, locked(group, this.#options.storeId, lock))
+  }
+
+  readonly #sweep = (): void => {
+    for (const replica of this.#queues.keys()) this.#options.wake(replica)
+    this.#timer = this.#queues.size === 0 ? undefined : this.#clock.after(SWEEP_MS, this.#sweep)
+  }
+}
+
+function isDraining({ turn, rank, isStuck }: Reservation): boolean {
+  return turn === undefined && rank !== LAST && !isStuck
+}
+
+function isNoYounger(reservation: Reservation, rank: number): boolean {
+  return reservation.rank <= rank
+}
+
+/** Searches from the youngest, so that each turn of a queue waits for its predecessor. */
+function olderBlocker({ all }: Queue, position: number, access: Access, takesLocks: boolean): Reservation | undefined {
+  for (let i = position - 1; i >= 0; i--) if (all[i]?.blocks(access, takesLocks)) return all[i]
+  return undefined
+}
+
+/** Whether no older reservation is in the way. A lock wait only needs its keys to be unlocked. */
+function isNext(queue: Queue, reservation: Reservation, position: number): boolean {
+  const { turn, blocker, access } = reservation
+  if (turn === undefined || reservation.skipsQueue) return true
+  if (blocker === undefined || blocker.isOver || blocker.isStuck)
+    reservation.blocker = olderBlocker(queue, position, access, turn.takesLocks)
+  return reservation.blocker === undefined
+}
+
+function skipTwoBehind({ all }: Queue, { access }: Reservation): void {
+  let left = 2
+  for (const each of all) {
+    if (each.turn === undefined || each.wait === undefined || each.skipsQueue || each.isOver) continue
+    if (!excludes(each.access, access)) continue
+    each.skipsQueue = true
+    if (--left === 0) return
+  }
+}
+
+function turnLengthMs({ isOpen }: Reservation, { turnMs }: Contender): number {
+  return TURN_MARGIN_MS + (isOpen ? 0 : turnMs)
+}
+
+function lastWaitMs({ arrivedMs, deadlineMs }: Call): number {
+  return (arrivedMs + deadlineMs) / 2
+}
+
+function lastOptionalWaitMs(call: Call, ticket: Ticket | undefined): number {
+  return Math.min(lastWaitMs(call), ticket === undefined ? call.arrivedMs + UNTICKETED_WAIT_MS : LAST)
+}

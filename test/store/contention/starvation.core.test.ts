@@ -1,0 +1,159 @@
+/** Expiries, writes and slow transactions beside busy transactions, in virtual time. */
+import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
+import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { SeededRandom } from '../../../src/base/index.ts'
+import type { Client, Tx } from '../../../src/client/index.ts'
+import { RouterClient } from '../../../src/client/router-client.ts'
+import { Collection } from '../../../src/recipes/index.ts'
+import { newClientWorld } from '../../../src/system/adapters.ts'
+import { onlyShard } from '../../support/cluster/admin.ts'
+import { TestCluster } from '../../support/cluster/test-cluster.ts'
+
+function withShards(stores: number, splitKeys: readonly string[], body: (cluster: TestCluster) => Promise<void>) {
+  return TestCluster.with({ stores, placement: { schedulers: [] } }, async (cluster) => {
+    if (splitKeys.length > 0) await cluster.settle((await cluster.split(await onlyShard(cluster), ...splitKeys)).length)
+    cluster.hub.faults = { delayMsMin: 1, delayMsMax: 3 }
+    for (const files of cluster.files.values()) files.syncDelayMs = 2
+    await body(cluster)
+  })
+}
+
+/** Runs `body` while the callers loop. Fails if any of them does. */
+async function beside(callers: number, loop: (caller: number) => Promise<unknown>, body: () => Promise<void>) {
+  let isStopped = false
+  const loops = Array.from({ length: callers }, async (_, caller) => {
+    while (!isStopped) await loop(caller)
+  })
+  await Promise.race([body(), ...loops]).finally(() => {
+    isStopped = true
+  })
+  await Promise.all(loops)
+}
+
+for (const stores of [1, 3]) {
+  for (const callers of [1, 32])
+    test(`a key expires in time while ${callers} callers check it, on ${stores} stores`, () =>
+      withShards(stores, ['m'], async ({ client: db }) => {
+        const { revision } = await db.put('sale/open', 'yes', { ttl: 2 })
+        const dueMs = performance.now() + 2_000
+        let lastSaleMs = 0
+        const buy = async (caller: number): Promise<void> => {
+          const then = [{ op: 'put', key: `cart/${caller}`, value: '' }] as const
+          const { succeeded } = await db.txn({ if: [{ key: 'sale/open', revision }], then }, { revisions: false })
+          if (succeeded) lastSaleMs = performance.now()
+        }
+        await beside(callers, buy, () => sleep(5_000))
+        assert.equal(await db.get('sale/open'), undefined)
+        assert.ok(lastSaleMs > dueMs && lastSaleMs < dueMs + 2_000, `${lastSaleMs - dueMs} ms late`)
+      }))
+
+  test(`a record is written while 32 transactions read it, on ${stores} stores`, () =>
+    withShards(stores, ['m', 'products/id/'], async ({ client: db, random }) => {
+      const products = new Collection<{ stock: number }>(db, 'products', { indexes: { stock: { fields: ['stock'] } } })
+      await products.create('p', { stock: 0 })
+      let reads = 0
+      const read = async (caller: number): Promise<void> => {
+        await db.transact(async (tx) => tx.json().put(`cart/${caller}`, await products.in(tx).get('p')))
+        reads++
+        await sleep(random.below(30))
+      }
+      const touch = (key: string) => ({ op: 'put', key, value: '{"stock":0}' }) as const
+      const writes = [
+        () => products.update('p', ({ stock }) => ({ stock: stock + 1 })),
+        () => db.batch([touch('audit'), touch('products/id/p')], { atomic: true }),
+      ]
+      await beside(32, read, async () => {
+        for (const write of writes)
+          for (let i = 0; i < 5; i++) {
+            const before = reads
+            await sleep(150)
+            assert.ok(reads > before + 32, `${reads - before} reads`)
+            const startedMs = performance.now()
+            await write()
+            assert.ok(performance.now() - startedMs < 2_000, `${performance.now() - startedMs} ms`)
+          }
+      })
+    }))
+}
+
+function newClient(cluster: TestCluster, seed: number, isExactlyOnce: boolean): Client {
+  const world = { ...newClientWorld(), random: new SeededRandom(seed) }
+  return new RouterClient(cluster.addRouter(), async () => {}, undefined, world, isExactlyOnce ? randomUUID : undefined)
+}
+
+for (const [runMs, timeout] of [
+  [0, 10_000],
+  [50, 10_000],
+  [700, 60_000],
+] as const)
+  for (const [how, keys, isExactlyOnce] of [
+    ['in one shard', ['number'], false],
+    ['exactly once', ['number'], true],
+    ['in two shards', ['number', 'a'], false],
+    ['in two shards, the other key first', ['a', 'number'], false],
+  ] as const)
+    test(`30 processes that draw numbers ${how} in ${runMs} ms need at most four runs per commit`, () =>
+      withShards(3, ['m'], async (cluster) => {
+        let [runs, left] = [0, 100]
+        const draw = async (tx: Tx): Promise<void> => {
+          runs++
+          const next = String(((await tx.json<number>().get('number')) ?? 0) + 1)
+          await sleep(runMs)
+          for (const key of keys) tx.put(key === 'number' ? key : `${key}/${next}`, next)
+        }
+        await Promise.all(
+          Array.from({ length: 30 }, async (_, caller) => {
+            const db = newClient(cluster, caller + 1, isExactlyOnce)
+            while (left-- > 0) await db.transact(draw, { timeout })
+          }),
+        )
+        assert.equal(await cluster.client.json().get('number'), 100)
+        assert.ok(runs <= 400, `${runs} runs`)
+      }))
+
+test('callers that give up after a conflict do not wait for each other in turn', () =>
+  withShards(3, [], async ({ client: db }) => {
+    await db.put('seats', '3')
+    const startedMs = performance.now()
+    const book = (): Promise<boolean> =>
+      db.json<number>().transact(async (tx) => {
+        const seats = (await tx.get('seats')) ?? 0
+        await sleep(20)
+        if (seats > 0) tx.put('seats', seats - 1)
+        return seats > 0
+      })
+    assert.equal((await Promise.all(Array.from({ length: 500 }, book))).filter(Boolean).length, 3)
+    assert.ok(performance.now() - startedMs < 1_500, `${performance.now() - startedMs} ms`)
+  }))
+
+for (const keys of [['n'], ['n', 'a']])
+  test(`plain compare-and-set loops on ${keys} take turns`, () =>
+    withShards(3, ['m'], async ({ client: db }) => {
+      await db.put('n', '0')
+      let [attempts, left] = [0, 200]
+      const add = async (): Promise<boolean> => {
+        attempts++
+        const { value, revision } = (await db.json<number>().getEntry('n')) ?? assert.fail()
+        const then = keys.map((key) => ({ op: 'put', key, value: String(value + 1) }) as const)
+        return (await db.txn({ if: [{ key: 'n', revision }], then })).succeeded
+      }
+      const callers = Array.from({ length: 8 }, async () => {
+        while (left-- > 0) while (!(await add()));
+      })
+      await Promise.all(callers)
+      assert.equal(await db.json().get('n'), 200)
+      assert.ok(attempts < 3 * 200, `${attempts} attempts`)
+    }))
+
+test('snapshots that a stalled store has outwaited all succeed, and leave no view', () =>
+  withShards(1, ['m'], async (cluster) => {
+    await cluster.client.put('a', '1')
+    const resumeMs = performance.now() + 4_500
+    cluster.hub.policy = ({ to }) => [to === 's1' ? Math.max(1, resumeMs - performance.now()) : 1]
+    const snapshots = await Promise.all(Array.from({ length: 300 }, () => cluster.client.snapshot()))
+    await Promise.all(snapshots.map((snapshot) => snapshot.close()))
+    await sleep(10)
+    assert.equal(cluster.store('s1').views.size, 0)
+  }))

@@ -1,0 +1,28 @@
+/** Whoever needs a key gets it in bounded time, beside any busy workload, at round trips from 0 to 150 ms. */
+// Runs in a process of its own: simulations close the real world.
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { scaled } from '../../support/scale.ts'
+import { TEST_SEED } from '../../support/seed.ts'
+import { drawPair, type Pair, playPair, VICTIMS, WORKLOADS } from './starvation.ts'
+
+const PAIRS_PER_VICTIM = scaled(2)
+/** An expiry may be two seconds late in any cluster. */
+const BASE_MS = 2_000
+const ROUND_TRIPS = 45
+/** A victim that conflicts with a serial workload waits for each of its callers, twice if it also loses once. */
+const ROUND_TRIPS_PER_CALLER = 12
+
+function boundMs({ workload, callers, roundTripMs }: Pair): number {
+  return BASE_MS + roundTripMs * (ROUND_TRIPS + (WORKLOADS[workload].isSerial ? ROUND_TRIPS_PER_CALLER * callers : 0))
+}
+
+for (const victim of Object.keys(VICTIMS) as Pair['victim'][])
+  test(`a busy workload does not starve: ${victim}`, async () => {
+    for (let seed = TEST_SEED; seed < TEST_SEED + PAIRS_PER_VICTIM; seed++) {
+      const pair = drawPair(seed, victim)
+      const replay = `${JSON.stringify(pair)}; replay with TEST_SEED=${seed}`
+      const waitMs = await playPair(pair).catch((error: unknown) => assert.fail(`${String(error)} in ${replay}`))
+      assert.ok(waitMs <= boundMs(pair), `waited ${Math.round(waitMs)} ms in ${replay}`)
+    }
+  })

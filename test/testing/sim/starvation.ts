@@ -1,0 +1,168 @@
+/** Plays one victim beside one busy workload in the simulator, and measures how long the victim waits for its keys. */
+import assert from 'node:assert/strict'
+import { present, SeededRandom, sleep } from '../../../src/base/index.ts'
+import type { Client, Tx } from '../../../src/client/index.ts'
+import { RouterClient } from '../../../src/client/router-client.ts'
+import type { RouterWithFeatures } from '../../../src/features/index.ts'
+import { logBytesFor } from '../../../src/storage/index.ts'
+import { RAFT_SETTINGS_DEFAULT } from '../../../src/store/index.ts'
+import { planFaults } from '../../../src/testing/nemesis/fault-plan.ts'
+import { FAULTLESS_NETWORK } from '../../../src/testing/sim/network.ts'
+import { playWorld } from '../../../src/testing/sim/play-world.ts'
+import { World } from '../../../src/testing/sim/world.ts'
+import { drawWorld } from '../../../src/testing/sim/world-settings.ts'
+import type { Gateway } from '../../../src/testing/workloads/simulated-client.ts'
+
+/** The shards are split at `m`. Every busy transaction reads `LEASE`, and its primary key is its first write. */
+const HOT = 'x/hot'
+const LEASE = 'x/lease'
+const RUN_MS_MAX = 35_000
+
+interface Actor {
+  readonly db: Client
+  readonly router: RouterWithFeatures
+  readonly pause: (ms: number) => Promise<void>
+  readonly world: World
+}
+
+async function increment(tx: Tx, keys: readonly string[], during?: () => Promise<void>): Promise<void> {
+  const values = await tx.json<number>().getMany(keys)
+  await during?.()
+  for (const [i, key] of keys.entries()) tx.put(key, String((values[i] ?? 0) + 1))
+}
+
+/** The callers of a serial workload conflict with each other, so a victim may have to wait for all of them. */
+export const WORKLOADS = {
+  readers: { isSerial: false, run: (tx, caller) => tx.get(HOT).then(() => tx.put(`cart/${caller}`, '0')) },
+  scanners: {
+    isSerial: false,
+    async run(tx, caller) {
+      for await (const _ of tx.scan({ prefix: 'x/' }));
+      tx.put(`cart/${caller}`, '0')
+    },
+  },
+  appenders: {
+    isSerial: false,
+    async run(tx, caller, round) {
+      for (const key of [`cart/${caller}`, `x/log/${round % 8}/${caller}`]) tx.put(key, '0')
+    },
+  },
+  writers: {
+    isSerial: true,
+    async run(tx, caller) {
+      for (const key of [`cart/${caller}`, HOT]) tx.put(key, '0')
+    },
+  },
+  counters: { isSerial: true, run: (tx) => increment(tx, [HOT]) },
+  transfers: { isSerial: true, run: (tx) => increment(tx, ['a/hot', HOT]) },
+} satisfies Record<string, { isSerial: boolean; run(tx: Tx, caller: number, round: number): Promise<void> }>
+
+const put = (key: string) => ({ op: 'put', key, value: '0' }) as const
+
+export const VICTIMS = {
+  get: ({ db }) => db.get(HOT),
+  async scan({ db }) {
+    for await (const _ of db.scan({ prefix: 'x/' }));
+  },
+  put: ({ db }) => db.put(HOT, '0'),
+  'batch in several shards': ({ db }) => db.batch([put('b'), put(HOT), put(LEASE), put('x/log/0/0')], { atomic: true }),
+  'batch that reads': ({ db }) => db.batch([put('b'), { op: 'get', key: HOT }], { atomic: true }),
+  'slow transaction in one shard': ({ db, pause }) => db.transact((tx) => increment(tx, [HOT], () => pause(100))),
+  'slow transaction in several shards': ({ db, pause }) =>
+    db.transact((tx) => increment(tx, [HOT, 'a/hot', 'cart/0'], () => pause(100))),
+  async expiry({ world, pause }) {
+    const isStored = () => world.stores.every(({ node }) => node?.store.options.data.peek(LEASE, 'uncounted') !== null)
+    while (isStored()) await pause(10)
+  },
+  'range delete': ({ db }) => db.deleteRange({ prefix: 'x/' }),
+  snapshot: ({ db }) => db.snapshot().then((snapshot) => snapshot.close()),
+  split: (actor) => reshape(actor, { kind: 'split', key: 'x/l' }, 3),
+  merge: (actor) => reshape(actor, { kind: 'merge' }, 1),
+} satisfies Record<string, (actor: Actor) => Promise<unknown>>
+
+async function reshape(
+  { router, pause }: Actor,
+  change: { kind: 'split'; key: string } | { kind: 'merge' },
+  count: number,
+) {
+  const shard = present((await router.admin.map()).shards.at(change.kind === 'split' ? -1 : 0), 'a shard').id
+  await router.admin.operate({ what: 'start', request: { ...change, shard }, dryRun: false })
+  while ((await router.admin.map()).shards.length !== count) await pause(20)
+}
+
+export interface Pair {
+  readonly seed: number
+  readonly workload: keyof typeof WORKLOADS
+  readonly victim: keyof typeof VICTIMS
+  readonly roundTripMs: number
+  readonly callers: number
+  readonly thinkMsMax: number
+}
+
+/** The victim is given, so that a range of seeds covers all of them. */
+export function drawPair(seed: number, victim: Pair['victim']): Pair {
+  const random = new SeededRandom(seed, `starvation of ${victim}`)
+  const pick = <T>(choices: readonly T[]): T => present(random.pick(choices), 'a choice')
+  const workload = pick(Object.keys(WORKLOADS) as Pair['workload'][])
+  const roundTripMs = pick([0, random.between(1, 20), random.between(20, 150), 150])
+  // The queue of a serial workload must fit in the default timeout.
+  const callersMax = WORKLOADS[workload].isSerial && roundTripMs > 20 ? 3 : 16
+  const callers = pick([1, random.between(2, callersMax), callersMax])
+  return { seed, workload, victim, roundTripMs, callers, thinkMsMax: pick([0, 30]) }
+}
+
+/** Returns the victim's longest wait in virtual milliseconds. Throws if any call fails or an invariant is violated. */
+export async function playPair({ seed, workload, victim, roundTripMs, callers, thinkMsMax }: Pair): Promise<number> {
+  const drawn = drawWorld(seed, { stores: 3, shards: 1, clients: 1 })
+  const roomy = { logLimits: { bytes: logBytesFor() }, segmentBytes: 1 << 20, overlayBytes: 8 << 20 }
+  const reads = seed % 2 === 0 ? 'lease' : 'readIndex'
+  const cluster = { ...drawn.cluster, ...roomy, raft: { ...RAFT_SETTINGS_DEFAULT, reads } } as const
+  const world = new World({ ...drawn, cluster, clientProcesses: 2, watchers: 0 }, planFaults(seed, []), undefined)
+  let waitMs = 0
+  await playWorld(world, async () => {
+    for (const store of world.stores) store.start()
+    world.startClientProcesses()
+    await world.sleep(3_000)
+    const act = (index: number, run: (actor: Actor) => Promise<unknown>) =>
+      actIn(world, present(world.gateways()[index % world.gateways().length], 'a gateway'), run)
+    await act(0, (actor) => reshape(actor, { kind: 'split', key: 'm' }, 2))
+    await world.sleep(1_000)
+    const delayUsMax = Math.max(FAULTLESS_NETWORK.delayUsMax, 500 * roundTripMs)
+    world.network.faults = { ...FAULTLESS_NETWORK, delayUsMin: Math.floor(0.8 * delayUsMax), delayUsMax }
+    await act(0, ({ db }) => db.put(LEASE, '', victim === 'expiry' ? { ttl: 1 } : {}))
+    const dueMs = world.nowMs + 1_000
+    let isStopped = false
+    const loops = Array.from({ length: callers }, (_, caller) =>
+      act(caller, async ({ db, pause }) => {
+        for (let round = 0; !isStopped; round++) {
+          await db.transact((tx) => tx.get(LEASE).then(() => WORKLOADS[workload].run(tx, caller, round)))
+          if (thinkMsMax > 0) await pause(world.random.below(thinkMsMax))
+        }
+      }),
+    )
+    world.later(RUN_MS_MAX, () => world.fail('the victim has not finished'))
+    const measure = async (): Promise<void> => {
+      await world.sleep(victim === 'expiry' ? 1_000 : 50 + 10 * roundTripMs)
+      const repeats = victim === 'expiry' || victim === 'split' || victim === 'merge' ? 1 : 3
+      for (let i = 0; i < repeats; i++) {
+        const startedMs = victim === 'expiry' ? dueMs : world.nowMs
+        await act(seed + i, VICTIMS[victim])
+        waitMs = Math.max(waitMs, world.nowMs - startedMs)
+      }
+      isStopped = true
+    }
+    await Promise.all([measure(), ...loops])
+    world.end()
+  })
+  assert.equal(world.failure?.message, undefined)
+  return waitMs
+}
+
+/** Runs a client in the gateway's process. */
+function actIn(world: World, { process, router }: Gateway, run: (actor: Actor) => Promise<unknown>): Promise<unknown> {
+  const { clock, random, name } = process
+  const db = new RouterClient(router, async () => {}, undefined, { clock, awaited: clock, random, name })
+  return new Promise((resolve, reject) => {
+    process.arrival(0, () => void run({ db, router, world, pause: (ms) => sleep(clock, ms) }).then(resolve, reject))
+  })
+}
