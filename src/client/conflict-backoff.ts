@@ -1,8 +1,8 @@
 /**
- * The pauses between the attempts of one `transact` call. A leader gives the turn to the loser that is closest to its
- * deadline, so an old call retries almost at once. Backing off would starve it among its peers.
+ * The pauses between the attempts of one `transact` call. A leader reports a conflict in the call's turn, so the call
+ * retries almost at once. Backing off would waste the turn.
  *
- * A call that keeps losing its turn therefore samples its read set, which peers write about once per attempt. If it does
+ * Single writes ignore turns. A call that keeps losing therefore samples its read set, which peers write about once per attempt. If it does
  * not change, the function invalidates its own read, and the call backs off exponentially. If it changes much faster,
  * the function is too slow to win, and the call backs off only until it observes a gap between the writes.
  */
@@ -15,7 +15,7 @@ const OLD_CALL_MS = 1_000
 const OLD_CALL_PAUSE_MS_MAX = 4
 /** A commit that took this much longer than the fastest one, or than two runs, was queued behind other calls. */
 const QUEUED_MS = 25
-/** The leader's head start. A function that needs less, apart from round trips, can beat faster transactions. */
+/** A function that needs less, apart from round trips, often fits between other writes. */
 const SLOW_RUN_MS = 25
 const LOST_TURNS_MIN = 4
 const SAMPLES_MIN = 4

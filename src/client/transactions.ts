@@ -48,11 +48,20 @@ export async function transact<T>(
     if (closed?.aborted === true) throw clientClosed()
   }
   const id = random.below(2 ** 32)
+  let attempt = 1
   let firstCommitMs: number | undefined
   let runMs = 0
-  const commit = (txn: TxnRequest): Promise<TxnResult> => {
+  /** The last commit, if it may have left a turn. */
+  let lost: TxnRequest | undefined
+  const commit = async (txn: TxnRequest): Promise<TxnResult> => {
     firstCommitMs ??= clock.nowMs()
-    return client.txn(txn, { ...left(), revisions: false }, { id, ageMs: clock.nowMs() - firstCommitMs, runMs })
+    // A call that keeps losing is probably overwritten by writes that ignore turns. Its turns would only delay others.
+    const wantsTurn = attempt !== attempts && Number.isInteger(Math.log2(attempt))
+    const turn = { id, ageMs: clock.nowMs() - firstCommitMs, runMs: wantsTurn ? Math.max(1, runMs) : 0 }
+    const result = await client.txn(txn, { ...left(), revisions: false }, turn)
+    // A read-only commit may not reach the shards of the turn.
+    if (txn.then?.length !== 0 || !result.succeeded) lost = wantsTurn && !result.succeeded ? txn : undefined
+    return result
   }
   const timedRun = async (tx: Tx): Promise<T> => {
     const startedMs = clock.nowMs()
@@ -62,22 +71,32 @@ export async function transact<T>(
       runMs = clock.nowMs() - startedMs
     }
   }
-  for (let attempt = 1; ; attempt++) {
-    const leftBeforeMs = deadlineMs - clock.nowMs()
-    const tx = new Attempt(client, left, world)
-    const result = await runAttempt(tx, timedRun, commit, ifHolding)
-    if (result !== CONFLICT) return result
-    if (attempt === attempts) throw conflictError(attempt)
-    const leftMs = deadlineMs - clock.nowMs()
-    const attemptMs = leftBeforeMs - leftMs
-    // A commit that the deadline interrupts would turn a definite failure into an unknown outcome.
-    const reserveMs = Math.min(2 * attemptMs, timeout / 20)
-    const pauseMs = await backoff.nextPauseMs({ readSet: () => tx.toRequest().if ?? [], runMs, attemptMs, leftMs })
-    throwIfEnded()
-    if (clock.nowMs() + pauseMs + reserveMs >= deadlineMs) throw conflictError(attempt)
-    await pause(pauseMs)
-    throwIfEnded()
+  try {
+    for (; ; attempt++) {
+      const leftBeforeMs = deadlineMs - clock.nowMs()
+      const tx = new Attempt(client, left, world)
+      const result = await runAttempt(tx, timedRun, commit, ifHolding)
+      if (result !== CONFLICT) return result
+      if (attempt === attempts) throw conflictError(attempt)
+      const leftMs = deadlineMs - clock.nowMs()
+      const attemptMs = leftBeforeMs - leftMs
+      // A commit that the deadline interrupts would turn a definite failure into an unknown outcome.
+      const reserveMs = Math.min(2 * attemptMs, timeout / 20)
+      const pauseMs = await backoff.nextPauseMs({ readSet: () => tx.toRequest().if ?? [], runMs, attemptMs, leftMs })
+      throwIfEnded()
+      if (clock.nowMs() + pauseMs + reserveMs >= deadlineMs) throw conflictError(attempt)
+      await pause(pauseMs)
+      throwIfEnded()
+    }
+  } finally {
+    if (lost !== undefined) giveUpTurn(client, lost, id)
   }
+}
+
+/** Best effort, because an unused turn lapses. */
+function giveUpTurn(client: TxClient, lost: TxnRequest, id: number): void {
+  const gets = (lost.then ?? []).map(({ key }) => ({ op: 'get', key }) as const)
+  client.txn({ ...lost, then: gets }, {}, { id, ageMs: 0, runMs: 0, isOver: true }).catch(() => {})
 }
 
 async function runAttempt<T>(

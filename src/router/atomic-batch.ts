@@ -14,6 +14,9 @@ import { storedResults } from './transactions/stored-results.ts'
 import type { AdminRouter, BatchItemResponse, CallOptions, Router } from './types.ts'
 import { asBatchItem, crossShard, writeRequest } from './write-shapes.ts'
 
+/** The limit on retries after unconditional writes, which do not respect its turn, invalidate the reads. */
+const READS_MAX = 10
+
 export interface AtomicBatch {
   /** Must include at least one write. */
   readonly operations: readonly KvOperation[]
@@ -51,12 +54,12 @@ async function crossShardBatch(
   if (before !== undefined) return { results: before, isDeduplicated: true }
   const { clock, random } = context
   const [id, startedMs] = [random.below(2 ** 32), clock.nowMs()]
-  for (;;) {
+  for (let reads = 1; ; reads++) {
     const readMs = clock.nowMs()
     const left = until(context, options, deadlineMs)
     const found = keys.length === 0 ? [] : await router.getMany(keys, extended(left, { consistency: 'linearizable' }))
     const checks = keys.map((key, i) => ({ key, revision: found[i]?.revision ?? 0 }))
-    const turn = { id, ageMs: clock.nowMs() - startedMs, runMs: clock.nowMs() - readMs }
+    const turn = { id, ageMs: clock.nowMs() - startedMs, runMs: reads < READS_MAX ? 1 + clock.nowMs() - readMs : 0 }
     try {
       const response = await commitCrossShard(context, {
         transaction: { checks, ranges: [], operations: writes },
@@ -74,7 +77,7 @@ async function crossShardBatch(
       // Only an invalidated read has an index; lock conflicts do not.
       const isOutdated =
         error instanceof FlotillaError && error.code === 'TRANSACTION_CONFLICT' && error.index !== undefined
-      if (!isOutdated || clock.nowMs() >= deadlineMs) throw error
+      if (!isOutdated || reads >= READS_MAX || clock.nowMs() >= deadlineMs) throw error
     }
   }
 }

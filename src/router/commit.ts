@@ -88,7 +88,7 @@ async function commitIdempotent(
   )
   if (response === undefined) return await commitInSeveralShards(context, primaryKey, work, deadlineMs)
   // The leader cannot delay this conflict, because an idempotent request is repeated if its response takes long.
-  if (turns !== undefined && response.result.kind === 'conflict') {
+  if (turns?.isReturning === true && response.result.kind === 'conflict') {
     const partitions = partitionTransaction(request, context.cache)
     await turns.take(partitions, partitions[0], 0)
   }

@@ -29,6 +29,7 @@ import type { RoutingContext } from './routing-context.ts'
 import { scatter } from './scatter.ts'
 import { withFinalRejection } from './single-use-key.ts'
 import { commitReceipts } from './transactions/cross-shard-commit.ts'
+import { giveUpTurns } from './transactions/turns.ts'
 import { runTxn } from './txn.ts'
 import type {
   BatchItemResponse,
@@ -273,6 +274,7 @@ export class DataRouter implements StoreRouter {
   }
 
   txn(request: TxnRequest, options: WriteCallOptions): Promise<TxnResponse> {
+    if (options.turn?.isOver === true) return Promise.resolve(giveUpTurns(this.#context, request, options))
     // All attempts share the idempotency key, so it is retired only after the last.
     const steps = { getMany: this.getMany.bind(this), scan: this.scan.bind(this), commit: this.#commit.bind(this) }
     const write = runTxn(this.#context, steps, request, options)

@@ -91,15 +91,19 @@ export interface TurnRequest {
   readonly id: number
   /** The time since the first run ended. */
   readonly ageMs: number
+  /** The duration of the last run, or 0 if the caller wants no turn after a conflict. */
   readonly runMs: number
+  /** Makes the request only give up the turns on its keys. A gateway of 0.7.0 executes it, so it must not write. */
+  readonly isOver?: boolean
 }
 
-export function turnParameter({ id, ageMs, runMs }: TurnRequest): string {
-  return `turn=${id}.${Math.round(ageMs)}.${Math.round(runMs)}`
+export function turnParameter({ id, ageMs, runMs, isOver }: TurnRequest): string {
+  return `turn=${id}.${Math.round(ageMs)}.${Math.ceil(runMs)}${isOver === true ? '.over' : ''}`
 }
 
 /** A turn is advisory, so a malformed one is ignored. */
 export function turnOf(contentType: string | undefined): TurnRequest | undefined {
-  const [, id, ageMs, runMs] = /;\s*turn=(\d{1,10})\.(\d{1,6})\.(\d{1,6})\s*(?:;|$)/.exec(contentType ?? '') ?? []
-  return id === undefined ? undefined : { id: Number(id) % 2 ** 32, ageMs: Number(ageMs), runMs: Number(runMs) }
+  const [, id, ageMs, runMs, over] = /; *turn=(\d{1,10})\.(\d{1,6})\.(\d{1,6})(\.over)?$/.exec(contentType ?? '') ?? []
+  if (id === undefined) return undefined
+  return { id: Number(id) % 2 ** 32, ageMs: Number(ageMs), runMs: Number(runMs), isOver: over !== undefined }
 }

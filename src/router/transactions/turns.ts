@@ -6,10 +6,10 @@
 import type { Shard } from '../../../shard-map/index.ts'
 import { encodeKvCommand, type KvWrite } from '../../machine/index.ts'
 import { FlotillaError, type ReplyTo, type RequestOf, type Ticket } from '../../protocol/index.ts'
-import { route, until } from '../route.ts'
+import { deadlineOf, route, until } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
-import type { WriteCallOptions } from '../types.ts'
-import type { Partition } from './partition.ts'
+import type { TxnRequest, TxnResponse, WriteCallOptions } from '../types.ts'
+import { type Partition, partitionTransaction } from './partition.ts'
 
 /** The time for an attempt on a local network. A failed attempt often ends too early to tell. */
 const ATTEMPT_MS = 40
@@ -42,17 +42,21 @@ export class Turns {
     this.#startedWallMs = context.clock.wallMs() - ageMs
   }
 
+  /** Whether the caller will run its transaction again after a conflict, and wants a turn for that. */
+  get isReturning(): boolean {
+    return (this.#options.turn?.runMs ?? 0) > 0
+  }
+
   /** `attemptMs` is the time that the next attempt needs before its last command arrives. */
   ticket(attemptMs = 0): Ticket {
     const nowMs = this.#context.clock.nowMs()
-    const { turn } = this.#options
     return {
       id: this.#id,
-      isReturning: turn !== undefined,
+      isReturning: this.isReturning,
       startedMs: Math.max(0, Math.round(this.#startedWallMs - this.#gainedMs)),
       ageMs: Math.round(nowMs - this.#startedMs + this.#gainedMs),
       remainingMs: Math.max(0, Math.round(this.#deadlineMs - nowMs)),
-      workMs: Math.round((turn?.runMs ?? 0) + attemptMs),
+      workMs: Math.round((this.#options.turn?.runMs ?? 0) + attemptMs),
     }
   }
 
@@ -85,8 +89,8 @@ export class Turns {
   }
 
   /** Gives up the turns of a commit that has ended without using them. */
-  release(): void {
-    for (const partition of this.#asked) void this.#send(partition, () => ({ ticket: this.ticket() }), this.#deadlineMs)
+  release(partitions = this.#asked): void {
+    for (const partition of partitions) void this.#send(partition, () => ({ ticket: this.ticket() }), this.#deadlineMs)
   }
 
   /** Resolves to undefined on failure, which the next attempt reports. */
@@ -110,6 +114,17 @@ export class Turns {
       throw error
     }
   }
+}
+
+/** Serves a request whose `turn` is over. */
+export function giveUpTurns(context: RoutingContext, request: TxnRequest, options: WriteCallOptions): TxnResponse {
+  const named = [...request.conditions, ...request.whenTrue]
+  const checks = named.flatMap((each) => (each.kind === 'range' ? [] : [{ key: each.key, revision: 0 }]))
+  const keys = { checks, ranges: named.filter((each) => each.kind === 'range'), operations: [] }
+  // The caller's signal ends with its response.
+  const turns = new Turns(context, { turn: options.turn }, deadlineOf(context, options))
+  if (!context.cache.isEmpty) turns.release(partitionTransaction(keys, context.cache))
+  return { succeeded: false, results: [] }
 }
 
 /** The partition's read and write sets, without values. */

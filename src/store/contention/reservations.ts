@@ -13,7 +13,8 @@
  * - A *turn* belongs to a transaction that has lost or has met a lock. It is granted when no older reservation and no
  *   lock is in its way. From its arrival, it holds back conflicting prepares, and transactions that write what it has
  *   read. It ends when its transaction succeeds in this shard, or *lapses* after twice the time that the transaction
- *   expects to need. Each lapse lets two waiting turns go, so callers that do not retry cost only logarithmic time.
+ *   expects to need. A turn that lapses or is given up lets two waiting turns go, so callers that do not retry cost
+ *   only logarithmic time.
  *
  * A caller that cannot identify its next attempt, such as a plain `txn`, gets an *open* turn. It is short, and goes to
  * the first such transaction that is not much further from its deadline.
@@ -27,13 +28,12 @@
  * - A request waits for at most half of its timeout, so that its outcome stays definite.
  * - A reservation behind a stuck lock holds nothing back, because that would not free its keys.
  */
-import { type Clock, LIMITS, NONE, partitionPoint, type Timer } from '../../base/index.ts'
+import { type Clock, LIMITS, NONE, type Timer } from '../../base/index.ts'
 import {
   type Access,
   accessOf,
   blockingLocks,
   excludes,
-  invalidates,
   type KvHolder,
   type LockConflict,
   NO_ACCESS,
@@ -43,6 +43,7 @@ import { type Call, respondWithError } from '../replica/call.ts'
 import { locked } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import { stepOf } from '../replica/write-barrier.ts'
+import { type Contender, LAST, Reservation, ReservationList, type TurnWait, type Wait } from './reservation-list.ts'
 
 /** Drains take an eighth of the time, as barriers do. */
 const GAP_FACTOR = 7
@@ -52,80 +53,13 @@ const GAP_MS_MAX = 500
 const STUCK_MS = 1_000
 /** Added to the length of every turn. It is the whole length of an open one. */
 const TURN_MARGIN_MS = 20
-/** The longest wait of a transaction without a ticket, whose caller may not intend to retry. */
-const UNTICKETED_WAIT_MS = 100
+/** The longest wait in one shard of a transaction whose caller may not intend to retry. */
+const PLAIN_WAIT_MS = 100
 /** Two times that different processes report count as equal within this tolerance. */
 const SKEW_MS = 500
 const SWEEP_MS = 10
-/** The rank of a lock wait that holds nothing back. */
-const LAST = Number.MAX_SAFE_INTEGER
-
-/** A transaction's ticket in this leader's time. */
-interface Contender {
-  readonly id: number | undefined
-  readonly isReturning: boolean
-  readonly rank: number
-  readonly deadlineMs: number
-  readonly turnMs: number
-}
-
-export interface Wait {
-  readonly call: Call
-  readonly access: Access
-  /** Called once, in a turn of the loop, unless the call is rejected. */
-  readonly resume: () => void
-}
-
-export interface TurnWait extends Wait {
-  readonly takesLocks: boolean
-  /** Whether the call resumes, instead of being rejected, if its turn does not come in time. */
-  readonly isOptional: boolean
-  /** Whether the response will send the caller back to its reads. */
-  readonly isLost: () => boolean
-}
-
-class Reservation {
-  readonly access: Access
-  /** Undefined for a lock wait. */
-  readonly turn: (Contender & Omit<TurnWait, keyof Wait>) | undefined
-  /** Undefined once it is granted. */
-  wait: Wait | undefined
-  /** The start of its transaction or drain, on the wall clock. */
-  rank: number
-  /** The end of its wait or, once it is granted, of its life. */
-  untilMs: number
-  /** The locks that blocked it when it last looked. */
-  locks: LockConflict[] = []
-  /** An older reservation that it waits for. Caching it makes a long queue cheap to advance. */
-  blocker: Reservation | undefined
-  isOvertaken = false
-  isStuck = false
-  isOpen = false
-  skipsQueue = false
-  isOver = false
-
-  constructor(wait: Wait, turn: Reservation['turn'], untilMs: number) {
-    this.access = wait.access
-    this.turn = turn
-    this.wait = wait
-    this.rank = turn?.rank ?? LAST
-    this.untilMs = untilMs
-  }
-
-  /** Whether it holds back a younger command. */
-  blocks(access: Access, takesLocks: boolean): boolean {
-    if (this.isOver || this.isStuck) return false
-    return takesLocks ? excludes(access, this.access) : this.turn !== undefined && invalidates(access, this.access)
-  }
-}
-
-interface Queue {
-  /** Oldest first. */
-  all: Reservation[]
-  /** Set during a drain. */
-  drainStartedMs: number | undefined
-  nextDrainMs: number
-}
+/** Twice the resolution of a rank. */
+const RANK_STEP_MS = 2 ** -11
 
 export interface ReservationOptions {
   readonly storeId: string
@@ -141,12 +75,13 @@ export interface ReservationOptions {
 export class Reservations {
   readonly #options: ReservationOptions
   readonly #clock: Clock
-  readonly #queues = new Map<Replica, Queue>()
+  readonly #queues = new Map<Replica, ReservationList>()
   /** The reservation that a call has used, which ends with its result. */
   readonly #used = new WeakMap<Call, Reservation>()
   readonly #accesses = new WeakMap<Call, Access>()
   /** When each lock first blocked a request. */
   readonly #blocking = new WeakMap<KvHolder, { readonly sinceMs: number; isResolving: boolean }>()
+  #lastUnticketedRank = 0
   #timer: Timer | undefined
 
   constructor(options: ReservationOptions) {
@@ -181,13 +116,15 @@ export class Reservations {
   waitForTurn(replica: Replica, wait: TurnWait, ticket: Ticket | undefined): number {
     const { call, access, takesLocks, isOptional, isLost } = wait
     const contender = this.#contenderOf(call, ticket)
-    // A loser has just used the open turn, if any.
-    const own = this.#turnOf(replica, contender, isOptional ? undefined : access)
+    // A loser must not take an open turn, or a loop that always fails would stay the oldest for ever.
+    const own = this.#turnOf(replica, contender, isLost() ? undefined : access)
     if (own !== undefined) this.#end(replica, own)
-    const rank = own?.isOpen === true ? Math.min(own.rank, contender.rank) : contender.rank
+    let rank = own?.isOpen === true ? Math.min(own.rank, contender.rank) : contender.rank
+    // Requests that arrive together must still have an order.
+    if (ticket === undefined) rank = this.#lastUnticketedRank = Math.max(rank, this.#lastUnticketedRank + RANK_STEP_MS)
     const untilMs = isOptional ? lastOptionalWaitMs(call, ticket) : lastWaitMs(call)
     this.#add(replica, new Reservation(wait, { ...contender, rank, takesLocks, isOptional, isLost }, untilMs))
-    return Math.ceil(contender.rank - rank)
+    return Math.max(0, Math.ceil(contender.rank - rank))
   }
 
   /** Ends the turn of a transaction that has given up. */
@@ -195,6 +132,7 @@ export class Reservations {
     const own = this.#turnOf(replica, this.#contenderOf(call, ticket), undefined)
     if (own === undefined || own.isOpen) return
     this.#end(replica, own)
+    this.#queues.get(replica)?.lapse(own)
     this.#options.wake(replica)
   }
 
@@ -210,7 +148,7 @@ export class Reservations {
     if (ticket === undefined && step !== undefined) {
       // A coordinator of 0.7.0 cannot ask for a turn, so it yields only to drains.
       if (step !== 'prepare' || request.isOverdue === true) return true
-      return !queue.all.some((each) => isDraining(each) && each.blocks(this.accessOf(call), true))
+      return !queue.all.some((each) => each.isDraining && each.blocks(this.accessOf(call), true))
     }
     if (ticket === undefined && !(queue.all.some(({ turn }) => turn) && replica.machine.comparison?.(command)))
       return true
@@ -219,8 +157,7 @@ export class Reservations {
     const contender = this.#contenderOf(call, ticket)
     const own = this.#turnOf(replica, contender, access)
     const isOverdue = step === undefined ? nowMs >= lastOptionalWaitMs(call, ticket) : request.isOverdue === true
-    const position = own === undefined ? partitionPoint(queue.all, contender.rank, isNoYounger) : queue.all.indexOf(own)
-    if (!isOverdue && olderBlocker(queue, position, access, step === 'prepare')) return false
+    if (!isOverdue && queue.blockerOf(access, step === 'prepare', own?.rank ?? contender.rank)) return false
     if (own !== undefined) this.#use(own, call)
     return true
   }
@@ -240,22 +177,21 @@ export class Reservations {
     const nowMs = this.#clock.nowMs()
     // A resumed request may be parked again at once, so the queue is updated first.
     const actions: (() => void)[] = []
-    for (const [position, reservation] of queue.all.entries()) {
+    for (const reservation of queue.all) {
       const { wait, turn } = reservation
       if (reservation.isOver) continue
-      if (wait !== undefined && isNext(queue, reservation, position) && this.#isUnlocked(replica, reservation, wait)) {
+      if (wait !== undefined && queue.isNext(reservation) && this.#isUnlocked(replica, reservation, wait)) {
         this.#grant(reservation, wait)
         actions.push(wait.resume)
       } else if (nowMs >= reservation.untilMs) {
         reservation.isOver = true
-        if (wait === undefined) skipTwoBehind(queue, reservation)
+        if (wait === undefined) queue.lapse(reservation)
         else if (turn?.isOptional === true) actions.push(wait.resume)
         else actions.push(() => this.#reject(replica, wait.call, reservation.locks.at(-1)))
       }
     }
-    queue.all = queue.all.filter(({ isOver }) => !isOver)
+    queue.prune()
     this.#paceDrains(queue, nowMs)
-    queue.all.sort((one, other) => one.rank - other.rank)
     if (queue.all.length === 0 && nowMs >= queue.nextDrainMs) this.#queues.delete(replica)
     for (const action of actions) action()
   }
@@ -273,9 +209,9 @@ export class Reservations {
   }
 
   #add(replica: Replica, reservation: Reservation): void {
-    const queue = this.#queues.get(replica) ?? { all: [], drainStartedMs: undefined, nextDrainMs: 0 }
+    const queue = this.#queues.get(replica) ?? new ReservationList()
     this.#queues.set(replica, queue)
-    queue.all.splice(partitionPoint(queue.all, reservation.rank, isNoYounger), 0, reservation)
+    queue.add(reservation)
     this.#options.wake(replica)
     this.#timer ??= this.#clock.after(SWEEP_MS, this.#sweep)
   }
@@ -370,9 +306,9 @@ export class Reservations {
   }
 
   /** Ends a drain whose requests have gone, and starts the next one after the gap. */
-  #paceDrains(queue: Queue, nowMs: number): void {
+  #paceDrains(queue: ReservationList, nowMs: number): void {
     if (queue.drainStartedMs !== undefined) {
-      if (queue.all.some(isDraining)) return
+      if (queue.all.some(({ isDraining }) => isDraining)) return
       queue.nextDrainMs = nowMs + Math.min(GAP_MS_MAX, GAP_FACTOR * (nowMs - queue.drainStartedMs))
       queue.drainStartedMs = undefined
     }
@@ -395,39 +331,6 @@ export class Reservations {
   }
 }
 
-function isDraining({ turn, rank, isStuck }: Reservation): boolean {
-  return turn === undefined && rank !== LAST && !isStuck
-}
-
-function isNoYounger(reservation: Reservation, rank: number): boolean {
-  return reservation.rank <= rank
-}
-
-/** Searches from the youngest, so that each turn of a queue waits for its predecessor. */
-function olderBlocker({ all }: Queue, position: number, access: Access, takesLocks: boolean): Reservation | undefined {
-  for (let i = position - 1; i >= 0; i--) if (all[i]?.blocks(access, takesLocks)) return all[i]
-  return undefined
-}
-
-/** Whether no older reservation is in the way. A lock wait only needs its keys to be unlocked. */
-function isNext(queue: Queue, reservation: Reservation, position: number): boolean {
-  const { turn, blocker, access } = reservation
-  if (turn === undefined || reservation.skipsQueue) return true
-  if (blocker === undefined || blocker.isOver || blocker.isStuck)
-    reservation.blocker = olderBlocker(queue, position, access, turn.takesLocks)
-  return reservation.blocker === undefined
-}
-
-function skipTwoBehind({ all }: Queue, { access }: Reservation): void {
-  let left = 2
-  for (const each of all) {
-    if (each.turn === undefined || each.wait === undefined || each.skipsQueue || each.isOver) continue
-    if (!excludes(each.access, access)) continue
-    each.skipsQueue = true
-    if (--left === 0) return
-  }
-}
-
 function turnLengthMs({ isOpen }: Reservation, { turnMs }: Contender): number {
   return TURN_MARGIN_MS + (isOpen ? 0 : turnMs)
 }
@@ -437,5 +340,5 @@ function lastWaitMs({ arrivedMs, deadlineMs }: Call): number {
 }
 
 function lastOptionalWaitMs(call: Call, ticket: Ticket | undefined): number {
-  return Math.min(lastWaitMs(call), ticket === undefined ? call.arrivedMs + UNTICKETED_WAIT_MS : LAST)
+  return Math.min(lastWaitMs(call), ticket?.isReturning === true ? LAST : call.arrivedMs + PLAIN_WAIT_MS)
 }

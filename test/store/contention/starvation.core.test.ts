@@ -128,6 +128,67 @@ test('callers that give up after a conflict do not wait for each other in turn',
     assert.ok(performance.now() - startedMs < 1_500, `${performance.now() - startedMs} ms`)
   }))
 
+async function durationOf(call: Promise<unknown>): Promise<number> {
+  const startedMs = performance.now()
+  await call
+  return performance.now() - startedMs
+}
+
+for (const keys of [['x'], ['a', 'x']]) {
+  const add = (db: Client) => db.transact(async (tx) => tx.put('x', String(Number(await tx.json().get('x')) + 1)))
+
+  for (const attempts of [1, 2])
+    test(`a slow call on ${keys} that ends after ${attempts} runs without a commit leaves no turn`, () =>
+      withShards(3, ['m'], async ({ client: db }) => {
+        await db.put('x', '0')
+        const slow = async (tx: Tx): Promise<void> => {
+          if ((await tx.json().get('x')) !== 0) return
+          await add(db)
+          await sleep(1_000)
+          for (const key of keys) tx.put(key, '5')
+        }
+        const outcome = await db.transact(slow, { attempts }).catch((error) => error.code)
+        assert.equal(outcome, attempts === 1 ? 'TRANSACTION_CONFLICT' : undefined)
+        const tookMs = await durationOf(add(db))
+        assert.ok(tookMs < 100, `${tookMs} ms`)
+      }))
+
+  test(`a loop of failing commits on ${keys} does not keep the key`, () =>
+    withShards(3, ['m'], async ({ client: db }) => {
+      const { revision } = await db.put('x', '0')
+      await add(db)
+      const then = keys.map((key) => ({ op: 'put', key, value: '5' }) as const)
+      await beside(
+        1,
+        () => db.txn({ if: [{ key: 'x', revision }], then }).then(() => sleep(5)),
+        async () => {
+          await sleep(500)
+          const tookMs = await durationOf(add(db))
+          assert.ok(tookMs < 200, `${tookMs} ms`)
+        },
+      )
+    }))
+
+  test(`a slow call on ${keys} that single writes keep overtaking leaves most of the time to others`, () =>
+    withShards(3, ['m'], async ({ client: db }) => {
+      await db.put('x', '0')
+      const hopeless = async (tx: Tx): Promise<void> => {
+        await tx.getMany(['x', 'z'])
+        await sleep(500)
+        for (const key of keys) tx.put(key, '0')
+      }
+      const waitsMs: number[] = []
+      const loops = [() => db.put('z', '').then(() => sleep(200)), async () => waitsMs.push(await durationOf(add(db)))]
+      await beside(
+        2,
+        (i) => loops[i]?.() ?? assert.fail(),
+        () => assert.rejects(db.transact(hopeless), { code: 'TRANSACTION_CONFLICT' }),
+      )
+      const blockedMs = waitsMs.filter((ms) => ms > 100).reduce((sum, ms) => sum + ms, 0)
+      assert.ok(Math.max(...waitsMs) < 1_300 && blockedMs < 3_500, `${Math.max(...waitsMs)} ms, ${blockedMs} ms in all`)
+    }))
+}
+
 for (const keys of [['n'], ['n', 'a']])
   test(`plain compare-and-set loops on ${keys} take turns`, () =>
     withShards(3, ['m'], async ({ client: db }) => {

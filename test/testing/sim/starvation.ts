@@ -53,6 +53,12 @@ export const WORKLOADS = {
       for (const key of [`cart/${caller}`, HOT]) tx.put(key, '0')
     },
   },
+  quitters: {
+    isSerial: true,
+    async run(tx) {
+      if (((await tx.json<number>().get(HOT)) ?? 0) % 2 === 0) await increment(tx, [HOT, 'a/hot'])
+    },
+  },
   counters: { isSerial: true, run: (tx) => increment(tx, [HOT]) },
   transfers: { isSerial: true, run: (tx) => increment(tx, ['a/hot', HOT]) },
 } satisfies Record<string, { isSerial: boolean; run(tx: Tx, caller: number, round: number): Promise<void> }>
@@ -97,6 +103,8 @@ export interface Pair {
   readonly roundTripMs: number
   readonly callers: number
   readonly thinkMsMax: number
+  /** Whether one caller also keeps sending a commit whose condition never holds. */
+  readonly hasFailures: boolean
 }
 
 /** The victim is given, so that a range of seeds covers all of them. */
@@ -108,11 +116,12 @@ export function drawPair(seed: number, victim: Pair['victim']): Pair {
   // The queue of a serial workload must fit in the default timeout.
   const callersMax = WORKLOADS[workload].isSerial && roundTripMs > 20 ? 3 : 16
   const callers = pick([1, random.between(2, callersMax), callersMax])
-  return { seed, workload, victim, roundTripMs, callers, thinkMsMax: pick([0, 30]) }
+  return { seed, workload, victim, roundTripMs, callers, thinkMsMax: pick([0, 30]), hasFailures: random.chance(300) }
 }
 
 /** Returns the victim's longest wait in virtual milliseconds. Throws if any call fails or an invariant is violated. */
-export async function playPair({ seed, workload, victim, roundTripMs, callers, thinkMsMax }: Pair): Promise<number> {
+export async function playPair(pair: Pair): Promise<number> {
+  const { seed, workload, victim, roundTripMs, callers, thinkMsMax, hasFailures } = pair
   const drawn = drawWorld(seed, { stores: 3, shards: 1, clients: 1 })
   const roomy = { logLimits: { bytes: logBytesFor() }, segmentBytes: 1 << 20, overlayBytes: 8 << 20 }
   const reads = seed % 2 === 0 ? 'lease' : 'readIndex'
@@ -136,6 +145,7 @@ export async function playPair({ seed, workload, victim, roundTripMs, callers, t
       act(caller, async ({ db, pause }) => {
         for (let round = 0; !isStopped; round++) {
           await db.transact((tx) => tx.get(LEASE).then(() => WORKLOADS[workload].run(tx, caller, round)))
+          if (hasFailures && caller === 0) await db.txn({ if: [{ key: HOT, revision: 1 }], then: [put(HOT), put('b')] })
           if (thinkMsMax > 0) await pause(world.random.below(thinkMsMax))
         }
       }),

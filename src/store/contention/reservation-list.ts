@@ -1,0 +1,146 @@
+/** One shard's reservations, ordered by age and indexed by key. `reservations.ts` describes their life cycle. */
+import type { Key } from '../../../shard-map/index.ts'
+import { partitionPoint } from '../../base/index.ts'
+import { type Access, excludes, invalidates, type LockConflict } from '../../machine/index.ts'
+import type { Call } from '../replica/call.ts'
+
+/** The rank of a lock wait that holds nothing back. */
+export const LAST = Number.MAX_SAFE_INTEGER
+
+/** A transaction's ticket in this leader's time. */
+export interface Contender {
+  readonly id: number | undefined
+  readonly isReturning: boolean
+  readonly rank: number
+  readonly deadlineMs: number
+  readonly turnMs: number
+}
+
+export interface Wait {
+  readonly call: Call
+  readonly access: Access
+  /** Called once, in a turn of the loop, unless the call is rejected. */
+  readonly resume: () => void
+}
+
+export interface TurnWait extends Wait {
+  readonly takesLocks: boolean
+  /** Whether the call resumes, instead of being rejected, if its turn does not come in time. */
+  readonly isOptional: boolean
+  /** Whether the response will send the caller back to its reads. */
+  readonly isLost: () => boolean
+}
+
+export class Reservation {
+  readonly access: Access
+  /** Undefined for a lock wait. */
+  readonly turn: (Contender & Omit<TurnWait, keyof Wait>) | undefined
+  /** Undefined once it is granted. */
+  wait: Wait | undefined
+  /** The start of its transaction or drain, on the wall clock. */
+  rank: number
+  /** The end of its wait or, once it is granted, of its life. */
+  untilMs: number
+  /** The locks that blocked it when it last looked. */
+  locks: LockConflict[] = []
+  /** The older reservation that a turn waits for, or `none` once it waits only for locks. */
+  blocker: Reservation | 'none' | undefined
+  isOvertaken = false
+  isStuck = false
+  isOpen = false
+  isOver = false
+
+  constructor(wait: Wait, turn: Reservation['turn'], untilMs: number) {
+    this.access = wait.access
+    this.turn = turn
+    this.wait = wait
+    this.rank = turn?.rank ?? LAST
+    this.untilMs = untilMs
+  }
+
+  get isDraining(): boolean {
+    return this.turn === undefined && this.rank !== LAST && !this.isStuck
+  }
+
+  /** Whether it holds back a younger command. */
+  blocks(access: Access, takesLocks: boolean): boolean {
+    if (this.isOver || this.isStuck) return false
+    return takesLocks ? excludes(access, this.access) : this.turn !== undefined && invalidates(access, this.access)
+  }
+}
+
+export class ReservationList {
+  /** Oldest first. */
+  all: Reservation[] = []
+  /** Set during a drain. */
+  drainStartedMs: number | undefined
+  nextDrainMs = 0
+  readonly #readers = new Map<Key, Set<Reservation>>()
+  readonly #writers = new Map<Key, Set<Reservation>>()
+  readonly #ranged = new Set<Reservation>()
+
+  add(reservation: Reservation): void {
+    const { access, rank } = reservation
+    this.all.splice(partitionPoint(this.all, rank, isNoYounger), 0, reservation)
+    if (hasRanges(access)) this.#ranged.add(reservation)
+    for (const key of access.reads) this.#readers.set(key, (this.#readers.get(key) ?? new Set()).add(reservation))
+    for (const key of access.writes) this.#writers.set(key, (this.#writers.get(key) ?? new Set()).add(reservation))
+  }
+
+  /** Removes the reservations that are over, and restores the order after a change of rank. */
+  prune(): void {
+    for (const reservation of this.all) {
+      if (!reservation.isOver) continue
+      this.#ranged.delete(reservation)
+      for (const key of reservation.access.reads) leave(this.#readers, key, reservation)
+      for (const key of reservation.access.writes) leave(this.#writers, key, reservation)
+    }
+    this.all = this.all.filter(({ isOver }) => !isOver).sort((one, other) => one.rank - other.rank)
+  }
+
+  /** Returns the youngest one that is older than `rank` and in the way, so that each turn waits for its predecessor. */
+  blockerOf(access: Access, takesLocks: boolean, rank: number): Reservation | undefined {
+    let found: Reservation | undefined
+    const search = (candidates: Iterable<Reservation> = []): void => {
+      for (const each of candidates)
+        if (each.rank < rank && each.rank > (found?.rank ?? -LAST) && each.blocks(access, takesLocks)) found = each
+    }
+    search(takesLocks && hasRanges(access) ? this.all : this.#ranged)
+    for (const key of access.writes) search(this.#readers.get(key))
+    if (takesLocks) for (const key of [...access.reads, ...access.writes]) search(this.#writers.get(key))
+    return found
+  }
+
+  /** Whether no older reservation is in the way. A lock wait only needs its keys to be unlocked. */
+  isNext(reservation: Reservation): boolean {
+    const { turn, blocker, access, rank } = reservation
+    if (turn === undefined || blocker === 'none') return true
+    if (blocker === undefined || blocker.isOver || blocker.isStuck)
+      reservation.blocker = this.blockerOf(access, turn.takesLocks, rank) ?? 'none'
+    return reservation.blocker === 'none'
+  }
+
+  /** Ends a granted turn that was not used, and lets the two oldest turns behind it go. */
+  lapse(reservation: Reservation): void {
+    reservation.isOver = true
+    let left = 2
+    for (const each of this.all) {
+      if (typeof each.blocker !== 'object' || each.isOver || !excludes(each.access, reservation.access)) continue
+      each.blocker = 'none'
+      if (--left === 0) return
+    }
+  }
+}
+
+function isNoYounger(reservation: Reservation, rank: number): boolean {
+  return reservation.rank <= rank
+}
+
+function hasRanges({ scanned, deleted }: Access): boolean {
+  return scanned.length + deleted.length > 0
+}
+
+function leave(index: Map<Key, Set<Reservation>>, key: Key, reservation: Reservation): void {
+  const others = index.get(key)
+  if (others?.delete(reservation) === true && others.size === 0) index.delete(key)
+}
