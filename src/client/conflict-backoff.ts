@@ -1,8 +1,8 @@
 /**
- * The pauses between the attempts of one `transact` call. A leader reports a conflict in the call's turn, so the call
- * retries almost at once. Backing off would waste the turn.
+ * The pauses of a `transact` call after the conflicts for which it has asked for no turn, because it keeps losing to writes
+ * that ignore turns.
  *
- * Single writes ignore turns. A call that keeps losing therefore samples its read set, which peers write about once per attempt. If it does
+ * After a second, such a call samples its read set, which its peers write about once per attempt. If it does
  * not change, the function invalidates its own read, and the call backs off exponentially. If it changes much faster,
  * the function is too slow to win, and the call backs off only until it observes a gap between the writes.
  */

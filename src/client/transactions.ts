@@ -20,6 +20,9 @@ export interface ClientWorld extends LocksOptions {
   readonly random: Random
 }
 
+/** Short, because closing a client waits for its requests. */
+const GIVE_UP_TIMEOUT_MS = 1_000
+
 /** Marks an attempt whose read set failed validation. */
 const CONFLICT = Symbol('changed')
 
@@ -51,16 +54,19 @@ export async function transact<T>(
   let attempt = 1
   let firstCommitMs: number | undefined
   let runMs = 0
-  /** The last commit, if it may have left a turn. */
+  /** The last commit, if it has left a turn. */
   let lost: TxnRequest | undefined
+  let turnMs = 0
   const commit = async (txn: TxnRequest): Promise<TxnResult> => {
-    firstCommitMs ??= clock.nowMs()
-    // A call that keeps losing is probably overwritten by writes that ignore turns. Its turns would only delay others.
-    const wantsTurn = attempt !== attempts && Number.isInteger(Math.log2(attempt))
-    const turn = { id, ageMs: clock.nowMs() - firstCommitMs, runMs: wantsTurn ? Math.max(1, runMs) : 0 }
+    const nowMs = clock.nowMs()
+    firstCommitMs ??= nowMs
+    const isDue = isTurnDue(attempt, runMs, lost === undefined ? nowMs - turnMs : 0)
+    const wantsTurn = isDue && attempt !== attempts
+    const turn = { id, ageMs: nowMs - firstCommitMs, runMs: wantsTurn ? Math.max(1, runMs) : 0 }
     const result = await client.txn(txn, { ...left(), revisions: false }, turn)
     // A read-only commit may not reach the shards of the turn.
     if (txn.then?.length !== 0 || !result.succeeded) lost = wantsTurn && !result.succeeded ? txn : undefined
+    if (wantsTurn) turnMs = clock.nowMs()
     return result
   }
   const timedRun = async (tx: Tx): Promise<T> => {
@@ -82,10 +88,12 @@ export async function transact<T>(
       const attemptMs = leftBeforeMs - leftMs
       // A commit that the deadline interrupts would turn a definite failure into an unknown outcome.
       const reserveMs = Math.min(2 * attemptMs, timeout / 20)
-      const pauseMs = await backoff.nextPauseMs({ readSet: () => tx.toRequest().if ?? [], runMs, attemptMs, leftMs })
+      const conflict = { readSet: () => tx.toRequest().if ?? [], runMs, attemptMs, leftMs }
+      // A pause would waste the turn, and others would wait for it too.
+      const pauseMs = lost === undefined ? await backoff.nextPauseMs(conflict) : 0
       throwIfEnded()
       if (clock.nowMs() + pauseMs + reserveMs >= deadlineMs) throw conflictError(attempt)
-      await pause(pauseMs)
+      if (pauseMs > 0) await pause(pauseMs)
       throwIfEnded()
     }
   } finally {
@@ -93,10 +101,20 @@ export async function transact<T>(
   }
 }
 
+/**
+ * A call that keeps losing in its turns is probably overwritten by writes that ignore them, and would only delay others.
+ * After its first turns, fewer if they are long, it gets one per second or per four runs.
+ */
+function isTurnDue(attempt: number, runMs: number, sinceLastMs: number): boolean {
+  return attempt <= (runMs < 100 ? 8 : 2) || sinceLastMs >= Math.max(1_000, 4 * runMs)
+}
+
 /** Best effort, because an unused turn lapses. */
 function giveUpTurn(client: TxClient, lost: TxnRequest, id: number): void {
   const gets = (lost.then ?? []).map(({ key }) => ({ op: 'get', key }) as const)
-  client.txn({ ...lost, then: gets }, {}, { id, ageMs: 0, runMs: 0, isOver: true }).catch(() => {})
+  client
+    .txn({ ...lost, then: gets }, { timeout: GIVE_UP_TIMEOUT_MS }, { id, ageMs: 0, runMs: 0, isOver: true })
+    .catch(() => {})
 }
 
 async function runAttempt<T>(

@@ -77,7 +77,8 @@ export async function commitCrossShard(context: RoutingContext, commit: CrossSha
     // The obstacle may be an earlier request with the same idempotency key.
     const results = result.kind === 'remembered' ? result.results : await commit.findStoredResults()
     const isConflict = results === undefined && result.kind === 'refused' && result.result.kind === 'conflict'
-    if (!isConflict || !turns.isReturning) turns.release()
+    // An earlier run of the caller may have taken turns in all partitions.
+    if (!isConflict || !turns.isReturning) turns.release(options.turn?.ageMs ? partitions : undefined)
     else if (outdated === undefined) await turns.take(partitions, primary, attemptMs)
     if (results !== undefined || result.kind === 'remembered') return { results: results ?? [], isDeduplicated: true }
     if (result.kind === 'refused') throw rejectionOf(inRequest(result.result, commit), result.shard)

@@ -13,7 +13,7 @@
 
 import type { Clock, Timer } from '../../base/index.ts'
 import { type Access, accessOf, NO_ACCESS } from '../../machine/index.ts'
-import type { Reply, RequestOf } from '../../protocol/index.ts'
+import type { Reply, RequestOf, Ticket } from '../../protocol/index.ts'
 import type { DataReader } from '../../storage/index.ts'
 import type { Call } from '../replica/call.ts'
 import { draining, notLeader } from '../replica/errors.ts'
@@ -74,7 +74,8 @@ export class ContentionManager {
   /** Whether the write may be proposed now. Otherwise it has been rejected, parked or queued again. */
   admitWrite(replica: Replica, call: Call, command: Uint8Array): boolean {
     if (!this.#reservations.admits(replica, call)) {
-      if (stepOf(replica.machine, call) === undefined) this.#waitForTurn(replica, call, () => this.#resubmit(call))
+      if (stepOf(replica.machine, call) === undefined)
+        this.#waitForTurn(replica, call, ticketOf(call), () => this.#resubmit(call))
       else call.respond(unloggedWriteReply(replica, call, { kind: 'locks-full' }))
       return false
     }
@@ -189,19 +190,24 @@ export class ContentionManager {
     const { request } = call
     const isSingleStep = request.kind === 'write' && replica.isLeader && stepOf(replica.machine, call) === undefined
     const sets = isSingleStep ? replica.machine.comparison?.(request.command) : undefined
-    if (sets === undefined || (ticketOf(call) === undefined && sets.checks[index]?.revision === 0)) call.respond(reply)
-    else this.#waitForTurn(replica, call, () => call.respond(reply))
+    let ticket = ticketOf(call)
+    if (isSingleStep && ticket?.isReturning === false) {
+      this.#reservations.release(replica, call, ticket)
+      ticket = undefined
+    }
+    if (sets === undefined || (ticket === undefined && sets.checks[index]?.revision === 0)) call.respond(reply)
+    else this.#waitForTurn(replica, call, ticket, () => call.respond(reply))
   }
 
-  #waitForTurn(replica: Replica, call: Call, resume: () => void): void {
+  #waitForTurn(replica: Replica, call: Call, ticket: Ticket | undefined, resume: () => void): void {
     call.observer?.release(call)
     const access = this.#reservations.accessOf(call)
     const wait = { call, access, resume, takesLocks: false, isOptional: true, isLost: () => true }
-    this.#reservations.waitForTurn(replica, wait, ticketOf(call))
+    this.#reservations.waitForTurn(replica, wait, ticket)
   }
 }
 
-function ticketOf({ request }: Call): RequestOf<'write'>['ticket'] {
+function ticketOf({ request }: Call): Ticket | undefined {
   return request.kind === 'write' ? request.ticket : undefined
 }
 

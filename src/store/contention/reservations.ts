@@ -53,7 +53,7 @@ const GAP_MS_MAX = 500
 const STUCK_MS = 1_000
 /** Added to the length of every turn. It is the whole length of an open one. */
 const TURN_MARGIN_MS = 20
-/** The longest wait in one shard of a transaction whose caller may not intend to retry. */
+/** The longest wait of a transaction without a ticket, whose caller may not intend to retry. */
 const PLAIN_WAIT_MS = 100
 /** Two times that different processes report count as equal within this tolerance. */
 const SKEW_MS = 500
@@ -340,5 +340,5 @@ function lastWaitMs({ arrivedMs, deadlineMs }: Call): number {
 }
 
 function lastOptionalWaitMs(call: Call, ticket: Ticket | undefined): number {
-  return Math.min(lastWaitMs(call), ticket?.isReturning === true ? LAST : call.arrivedMs + PLAIN_WAIT_MS)
+  return Math.min(lastWaitMs(call), ticket === undefined ? call.arrivedMs + PLAIN_WAIT_MS : LAST)
 }

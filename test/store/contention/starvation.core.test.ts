@@ -128,6 +128,9 @@ test('callers that give up after a conflict do not wait for each other in turn',
     assert.ok(performance.now() - startedMs < 1_500, `${performance.now() - startedMs} ms`)
   }))
 
+const increment = (db: Client, options = {}) =>
+  db.json<number>().transact(async (tx) => tx.put('x', ((await tx.get('x')) ?? 0) + 1), options)
+
 async function durationOf(call: Promise<unknown>): Promise<number> {
   const startedMs = performance.now()
   await call
@@ -135,35 +138,33 @@ async function durationOf(call: Promise<unknown>): Promise<number> {
 }
 
 for (const keys of [['x'], ['a', 'x']]) {
-  const add = (db: Client) => db.transact(async (tx) => tx.put('x', String(Number(await tx.json().get('x')) + 1)))
-
   for (const attempts of [1, 2])
     test(`a slow call on ${keys} that ends after ${attempts} runs without a commit leaves no turn`, () =>
       withShards(3, ['m'], async ({ client: db }) => {
         await db.put('x', '0')
         const slow = async (tx: Tx): Promise<void> => {
           if ((await tx.json().get('x')) !== 0) return
-          await add(db)
+          await increment(db)
           await sleep(1_000)
           for (const key of keys) tx.put(key, '5')
         }
         const outcome = await db.transact(slow, { attempts }).catch((error) => error.code)
         assert.equal(outcome, attempts === 1 ? 'TRANSACTION_CONFLICT' : undefined)
-        const tookMs = await durationOf(add(db))
+        const tookMs = await durationOf(increment(db))
         assert.ok(tookMs < 100, `${tookMs} ms`)
       }))
 
   test(`a loop of failing commits on ${keys} does not keep the key`, () =>
     withShards(3, ['m'], async ({ client: db }) => {
       const { revision } = await db.put('x', '0')
-      await add(db)
+      await increment(db)
       const then = keys.map((key) => ({ op: 'put', key, value: '5' }) as const)
       await beside(
         1,
         () => db.txn({ if: [{ key: 'x', revision }], then }).then(() => sleep(5)),
         async () => {
           await sleep(500)
-          const tookMs = await durationOf(add(db))
+          const tookMs = await durationOf(increment(db))
           assert.ok(tookMs < 200, `${tookMs} ms`)
         },
       )
@@ -178,7 +179,10 @@ for (const keys of [['x'], ['a', 'x']]) {
         for (const key of keys) tx.put(key, '0')
       }
       const waitsMs: number[] = []
-      const loops = [() => db.put('z', '').then(() => sleep(200)), async () => waitsMs.push(await durationOf(add(db)))]
+      const loops = [
+        () => db.put('z', '').then(() => sleep(200)),
+        async () => waitsMs.push(await durationOf(increment(db))),
+      ]
       await beside(
         2,
         (i) => loops[i]?.() ?? assert.fail(),
@@ -188,6 +192,49 @@ for (const keys of [['x'], ['a', 'x']]) {
       assert.ok(Math.max(...waitsMs) < 1_300 && blockedMs < 3_500, `${Math.max(...waitsMs)} ms, ${blockedMs} ms in all`)
     }))
 }
+
+function slowly(runMs: number, written: string): (tx: Tx) => Promise<void> {
+  return async (tx) => {
+    await tx.getMany(['x', 'z'])
+    await sleep(runMs)
+    tx.put(written, '0')
+  }
+}
+
+test('a slow call gets a turn again once single writes have stopped overtaking it', () =>
+  withShards(3, [], async ({ client: db }) => {
+    const untilMs = performance.now() + 1_600
+    const puts = (async () => {
+      while (performance.now() < untilMs) await db.put('z', '').then(() => sleep(100))
+    })()
+    await beside(
+      1,
+      () => increment(db).then(() => sleep(30)),
+      async () => {
+        const tookMs = await durationOf(db.transact(slowly(300, 'x')))
+        assert.ok(tookMs < 4_500, `${tookMs} ms`)
+      },
+    )
+    await puts
+  }))
+
+test('calls with a single attempt respect the turn of a slow one', () =>
+  withShards(3, [], ({ client: db }) =>
+    beside(
+      1,
+      () => increment(db, { attempts: 1 }).catch(() => {}),
+      () => db.transact(slowly(200, 'x'), { attempts: 2 }),
+    ),
+  ))
+
+test('a call that loses its last run leaves no turn in any shard', () =>
+  withShards(3, ['m'], async ({ client: db }) => {
+    const run = slowly(1_000, 'a')
+    const overtaken = (tx: Tx) => run(tx).then(() => db.put('z', ''))
+    await assert.rejects(db.transact(overtaken, { attempts: 2 }), { code: 'TRANSACTION_CONFLICT' })
+    const tookMs = await durationOf(increment(db))
+    assert.ok(tookMs < 100, `${tookMs} ms`)
+  }))
 
 for (const keys of [['n'], ['n', 'a']])
   test(`plain compare-and-set loops on ${keys} take turns`, () =>

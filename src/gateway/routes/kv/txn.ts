@@ -81,7 +81,9 @@ export async function runTransaction(exchange: Exchange): Promise<void> {
   const request = parseTransaction(decodeDocument(body, requestType), exchange.services.limits.valueBytesMax)
   exchange.routingKey = request.whenTrue[0]?.key
   if (exchange.grant !== undefined) authorize(exchange.grant, request)
-  countOperations(exchange, Math.max(request.conditions.length, request.whenTrue.length, request.whenFalse.length))
+  const turn = turnOf(exchange.requestHeaders['content-type'])
+  const size = Math.max(request.conditions.length, request.whenTrue.length, request.whenFalse.length)
+  countOperations(exchange, turn?.isOver === true ? 1 : size)
   const firstWrite = request.whenTrue.find(isWrite) ?? request.whenFalse.find(isWrite)
   const attempt = idempotencyKeyOf(exchange, 'flotilla-attempt-id')
   exchange.mayHaveWritten = firstWrite !== undefined
@@ -91,7 +93,7 @@ export async function runTransaction(exchange: Exchange): Promise<void> {
     exchange.callOptions({
       idempotencyKey,
       revisions,
-      turn: turnOf(exchange.requestHeaders['content-type']),
+      turn,
       trace: exchange.span?.context,
       witness: exchange,
       signal: exchange.signal,
