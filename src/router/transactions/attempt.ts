@@ -244,6 +244,8 @@ export class Attempt {
     if (response === undefined) throw new AttemptAborted(retryResult('its primary shard was split'))
     const { result } = response
     if (result.kind !== 'decided') throw this.#failureOf(response, primary)
+    // An attempt without other participants learns only here that the router's estimate of cluster time is behind.
+    if (result.clockMs >= attempt.deadlineMs) this.#context.time.observe(result.clockMs)
     if (!result.isCommitted) throw new AttemptAborted(retryResult(TIMED_OUT))
     const results = this.#shared.transaction.operations.map(() => UNKNOWN)
     for (const { partition, results: own } of elsewhere) fillIn(results, partition, own)
