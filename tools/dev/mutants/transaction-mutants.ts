@@ -40,7 +40,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     id: 'hold back others behind a stuck lock',
     area: 'transactions',
-    file: 'src/store/contention/reservations.ts',
+    file: 'src/store/contention/reservation-list.ts',
     before: 'if (this.isOver || this.isStuck) return false',
     after: 'if (this.isOver) return false',
     breaks: 'a stuck lock blocks only its own keys',
@@ -48,7 +48,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     id: 'let a younger transaction take the turn',
     area: 'transactions',
-    file: 'src/store/contention/reservations.ts',
+    file: 'src/store/contention/reservation-list.ts',
     before:
       'return takesLocks ? excludes(access, this.access) : this.turn !== undefined && invalidates(access, this.access)',
     after: 'return takesLocks && (excludes(access, this.access) || invalidates(access, this.access))',
@@ -66,8 +66,8 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     id: 'give the turns of callers that have left one by one',
     area: 'transactions',
     file: 'src/store/contention/reservations.ts',
-    before: 'if (wait === undefined) skipTwoBehind(queue, reservation)',
-    after: 'if (wait === undefined) void skipTwoBehind',
+    before: 'if (wait === undefined) queue.lapse(reservation)',
+    after: 'if (wait === undefined) void queue',
     breaks: 'losers that do not retry cost logarithmic time',
   },
   {
