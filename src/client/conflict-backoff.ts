@@ -1,10 +1,9 @@
 /**
- * The pauses of a `transact` call after the conflicts for which it has asked for no turn, because it keeps losing to writes
- * that ignore turns.
+ * The pauses of a `transact` call that keeps losing to writes that ignore turns, and therefore asks for few turns.
  *
- * After a second, such a call samples its read set, which its peers write about once per attempt. If it does
- * not change, the function invalidates its own read, and the call backs off exponentially. If it changes much faster,
- * the function is too slow to win, and the call backs off only until it observes a gap between the writes.
+ * After a second, such a call samples its read set. If that does not change, the function invalidates its own read, and
+ * the call backs off exponentially. If it changes much faster than the function runs, the function is too slow to win,
+ * and the call backs off only until it observes a gap between the writes.
  */
 import { type Clock, exponentialBackoffMs, type Random } from '../base/index.ts'
 import { originalSample } from './read-set-sample.ts'

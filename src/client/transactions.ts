@@ -52,17 +52,17 @@ export async function transact<T>(
   }
   const id = random.below(2 ** 32)
   let attempt = 1
-  let firstCommitMs: number | undefined
+  let first: { readonly nowMs: number; readonly wallMs: number } | undefined
   let runMs = 0
   /** The last commit, if it has left a turn. */
   let lost: TxnRequest | undefined
   let turnMs = 0
   const commit = async (txn: TxnRequest): Promise<TxnResult> => {
     const nowMs = clock.nowMs()
-    firstCommitMs ??= nowMs
+    first ??= { nowMs, wallMs: clock.wallMs() }
     const isDue = isTurnDue(attempt, runMs, lost === undefined ? nowMs - turnMs : 0)
     const wantsTurn = isDue && attempt !== attempts
-    const turn = { id, ageMs: nowMs - firstCommitMs, runMs: wantsTurn ? Math.max(1, runMs) : 0 }
+    const turn = { id, startedMs: first.wallMs, ageMs: nowMs - first.nowMs, runMs: wantsTurn ? Math.max(1, runMs) : 0 }
     const result = await client.txn(txn, { ...left(), revisions: false }, turn)
     // A read-only commit may not reach the shards of the turn.
     if (txn.then?.length !== 0 || !result.succeeded) lost = wantsTurn && !result.succeeded ? txn : undefined
@@ -113,7 +113,11 @@ function isTurnDue(attempt: number, runMs: number, sinceLastMs: number): boolean
 function giveUpTurn(client: TxClient, lost: TxnRequest, id: number): void {
   const gets = (lost.then ?? []).map(({ key }) => ({ op: 'get', key }) as const)
   client
-    .txn({ ...lost, then: gets }, { timeout: GIVE_UP_TIMEOUT_MS }, { id, ageMs: 0, runMs: 0, isOver: true })
+    .txn(
+      { ...lost, then: gets },
+      { timeout: GIVE_UP_TIMEOUT_MS },
+      { id, startedMs: 0, ageMs: 0, runMs: 0, isOver: true },
+    )
     .catch(() => {})
 }
 

@@ -31,7 +31,7 @@ export {
   writeRangeResult,
   writeWireResults,
 } from './kv/result-codec.ts'
-export { type Access, accessOf, blockingLocks, excludes, invalidates, NO_ACCESS } from './kv/txn/access.ts'
+export { type Access, accessOf, blockingLocks, excludes, invalidates, NO_ACCESS, overwrites } from './kv/txn/access.ts'
 export { isInvalidated } from './kv/txn/early-validation.ts'
 export { holderBytes, readHolder, writeHolder } from './kv/txn/lock-codec.ts'
 export type { LockConflict, LockTable } from './kv/txn/lock-table.ts'

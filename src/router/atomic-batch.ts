@@ -53,13 +53,14 @@ async function crossShardBatch(
   const before = await findStoredResults()
   if (before !== undefined) return { results: before, isDeduplicated: true }
   const { clock, random } = context
-  const [id, startedMs] = [random.below(2 ** 32), clock.nowMs()]
+  const [id, startedMs, firstMs] = [random.below(2 ** 32), clock.wallMs(), clock.nowMs()]
   for (let reads = 1; ; reads++) {
     const readMs = clock.nowMs()
     const left = until(context, options, deadlineMs)
     const found = keys.length === 0 ? [] : await router.getMany(keys, extended(left, { consistency: 'linearizable' }))
     const checks = keys.map((key, i) => ({ key, revision: found[i]?.revision ?? 0 }))
-    const turn = { id, ageMs: clock.nowMs() - startedMs, runMs: reads < READS_MAX ? 1 + clock.nowMs() - readMs : 0 }
+    const runMs = reads < READS_MAX ? 1 + clock.nowMs() - readMs : 0
+    const turn = { id, startedMs, ageMs: clock.nowMs() - firstMs, runMs }
     try {
       const response = await commitCrossShard(context, {
         transaction: { checks, ranges: [], operations: writes },

@@ -89,7 +89,9 @@ export function releaseIn(headers: Readonly<Record<string, unknown>>): string | 
 export interface TurnRequest {
   /** Random, below 2^32, and the same for all runs. */
   readonly id: number
-  /** The time since the first run ended. */
+  /** When the first run ended, on the caller's wall clock. It is the same for all runs, so that their order is too. */
+  readonly startedMs: number
+  /** The time since then. */
   readonly ageMs: number
   /** The duration of the last run, or 0 if the caller wants no turn after a conflict. */
   readonly runMs: number
@@ -97,13 +99,14 @@ export interface TurnRequest {
   readonly isOver?: boolean
 }
 
-export function turnParameter({ id, ageMs, runMs, isOver }: TurnRequest): string {
-  return `turn=${id}.${Math.round(ageMs)}.${Math.ceil(runMs)}${isOver === true ? '.over' : ''}`
+export function turnParameter({ id, startedMs, ageMs, runMs, isOver }: TurnRequest): string {
+  return `turn=${id}.${Math.round(startedMs)}.${Math.round(ageMs)}.${Math.ceil(runMs)}${isOver === true ? '.over' : ''}`
 }
 
 /** A turn is advisory, so a malformed one is ignored. */
 export function turnOf(contentType: string | undefined): TurnRequest | undefined {
-  const [, id, ageMs, runMs, over] = /; *turn=(\d{1,10})\.(\d{1,6})\.(\d{1,6})(\.over)?$/.exec(contentType ?? '') ?? []
-  if (id === undefined) return undefined
-  return { id: Number(id) % 2 ** 32, ageMs: Number(ageMs), runMs: Number(runMs), isOver: over !== undefined }
+  const match = /; *turn=(\d{1,10})\.(\d{1,14})\.(\d{1,6})\.(\d{1,6})(\.over)?$/.exec(contentType ?? '')
+  if (match === null) return undefined
+  const [, id = 0, startedMs = 0, ageMs = 0, runMs = 0] = match.map(Number)
+  return { id: id % 2 ** 32, startedMs, ageMs, runMs, isOver: match[5] !== undefined }
 }

@@ -19,7 +19,7 @@ export interface Ticket {
   readonly id: number
   /** Whether the caller uses the same id after a conflict, as `transact` does. */
   readonly isReturning: boolean
-  /** When it first tried to commit, on the router's wall clock. */
+  /** When it first tried to commit, on its caller's wall clock. */
   readonly startedMs: number
   /** The time since then, which reveals a wrong clock. */
   readonly ageMs: number
@@ -27,6 +27,13 @@ export interface Ticket {
   readonly remainingMs: number
   /** The time that it expects to need from the start of a turn until its next command arrives. */
   readonly workMs: number
+}
+
+/** A router of 0.7.0 asks for its turn with a get of the key that it has read at `revision`. Revision 0 gives it up. */
+export interface TurnByGet {
+  readonly revision: number
+  /** The time until the transaction's deadline. */
+  readonly remainingMs: number
 }
 
 /**
@@ -81,6 +88,8 @@ export type DataRequest =
       readonly trace?: TraceContext
       readonly voucher?: Voucher
       readonly withTtls?: WithTtls
+      /** Only decoded. */
+      readonly turn?: TurnByGet
     }
   | {
       readonly kind: 'scan'

@@ -33,13 +33,13 @@ export class Turns {
   #asked: readonly Partition[] = []
 
   constructor(context: RoutingContext, options: WriteCallOptions, deadlineMs: number) {
-    const { id = context.random.below(2 ** 32), ageMs = 0 } = options.turn ?? {}
+    const { id = context.random.below(2 ** 32), startedMs = context.clock.wallMs(), ageMs = 0 } = options.turn ?? {}
     this.#context = context
     this.#options = options
     this.#deadlineMs = deadlineMs
     this.#id = id
     this.#startedMs = context.clock.nowMs() - ageMs
-    this.#startedWallMs = context.clock.wallMs() - ageMs
+    this.#startedWallMs = startedMs
   }
 
   /** Whether the caller will run its transaction again after a conflict, and wants a turn for that. */

@@ -11,8 +11,8 @@
  * Without contention, the methods called per write and per turn only check for emptiness and allocate nothing.
  */
 
-import type { Clock, Timer } from '../../base/index.ts'
-import { type Access, accessOf, NO_ACCESS } from '../../machine/index.ts'
+import { type Clock, LIMITS, present, type Timer } from '../../base/index.ts'
+import { type Access, accessOf, isInvalidated, NO_ACCESS } from '../../machine/index.ts'
 import type { Reply, RequestOf, Ticket } from '../../protocol/index.ts'
 import type { DataReader } from '../../storage/index.ts'
 import type { Call } from '../replica/call.ts'
@@ -32,6 +32,7 @@ export interface ContentionOptions extends Omit<ReservationOptions, 'onBlocked'>
 
 export class ContentionManager {
   readonly #data: Pick<DataReader, 'peek'>
+  readonly #clock: Clock
   readonly #resubmit: (call: Call) => void
   readonly #reservations: Reservations
   readonly #deferred: DeferredWrites
@@ -42,6 +43,7 @@ export class ContentionManager {
 
   constructor(options: ContentionOptions) {
     this.#data = options.data
+    this.#clock = options.clock
     this.#resubmit = options.resubmit
     this.#deferred = new DeferredWrites(options.clock, options.proposeSoon)
     // A deferred write may be the one that releases the lock.
@@ -112,7 +114,7 @@ export class ContentionManager {
   /** Responds to an applied write. After a conflict, the replica's proposals are filtered. */
   respond(replica: Replica, call: Call, reply: Reply & { readonly kind: 'write' }): void {
     const { result } = reply
-    this.#reservations.applied(replica, call, result.kind === 'conflict' || result.kind === 'busy')
+    this.#reservations.applied(replica, call, result.kind)
     if (result.kind !== 'conflict') {
       call.respond(reply)
       return
@@ -151,6 +153,24 @@ export class ContentionManager {
     const gainedMs = this.#reservations.waitForTurn(replica, { call, access, resume, ...turn }, ticket)
   }
 
+  /**
+   * Delays the get by which a router of 0.7.0 asks for a turn. It sends no age, so that is inferred from the default
+   * timeout, and its next attempt has another id, so the turn is an open one.
+   */
+  getInTurn(replica: Replica, call: Call, { keys, turn }: RequestOf<'get'>, resume: () => void): void {
+    const { revision, remainingMs } = present(turn, 'the request for a turn')
+    const ageMs = Math.max(0, LIMITS.requestTimeoutMsDefault - remainingMs)
+    const startedMs = this.#clock.wallMs() - ageMs
+    const access = { ...NO_ACCESS, reads: new Set(keys), writes: new Set(keys) }
+    const isLost = () => keys.some((key) => isInvalidated({ key, revision }, this.#data.peek(key, 'uncounted')))
+    const ticket = { isReturning: false, startedMs, ageMs, remainingMs, workMs: 0 }
+    this.#reservations.waitForTurn(
+      replica,
+      { call, access, resume, takesLocks: false, isOptional: true, isLost },
+      ticket,
+    )
+  }
+
   /** Resumes the replica's requests whose keys have become free. */
   wakeWaiters(replica: Replica): void {
     this.#reservations.advance(replica)
@@ -177,7 +197,7 @@ export class ContentionManager {
   }
 
   #reject(replica: Replica, call: Call, index: number): void {
-    this.#reservations.applied(replica, call, true)
+    this.#reservations.applied(replica, call, 'conflict')
     this.#respondInTurn(replica, call, unloggedWriteReply(replica, call, { kind: 'conflict', index }), index)
   }
 

@@ -1,7 +1,7 @@
 /** One shard's reservations, ordered by age and indexed by key. `reservations.ts` describes their life cycle. */
 import type { Key } from '../../../shard-map/index.ts'
 import { partitionPoint } from '../../base/index.ts'
-import { type Access, excludes, invalidates, type LockConflict } from '../../machine/index.ts'
+import { type Access, excludes, invalidates, type LockConflict, overwrites } from '../../machine/index.ts'
 import type { Call } from '../replica/call.ts'
 
 /** The rank of a lock wait that holds nothing back. */
@@ -45,6 +45,10 @@ export class Reservation {
   locks: LockConflict[] = []
   /** The older reservation that a turn waits for, or `none` once it waits only for locks. */
   blocker: Reservation | 'none' | undefined
+  /** Whether a turn holds back shared locks on its writes. */
+  hasMetReaders = false
+  /** Whether a turn waits for older ones that write what it reads, because an earlier turn was not enough. */
+  yieldsToWriters = false
   isOvertaken = false
   isStuck = false
   isOpen = false
@@ -63,9 +67,11 @@ export class Reservation {
   }
 
   /** Whether it holds back a younger command. */
-  blocks(access: Access, takesLocks: boolean): boolean {
+  blocks(access: Access, takesLocks: boolean, yieldsToWriters = false): boolean {
     if (this.isOver || this.isStuck) return false
-    return takesLocks ? excludes(access, this.access) : this.turn !== undefined && invalidates(access, this.access)
+    if (this.turn === undefined) return takesLocks && excludes(access, this.access)
+    if (invalidates(access, this.access) || (takesLocks && overwrites(access, this.access))) return true
+    return (yieldsToWriters || (takesLocks && this.hasMetReaders)) && invalidates(this.access, access)
   }
 }
 
@@ -99,24 +105,26 @@ export class ReservationList {
   }
 
   /** Returns the youngest one that is older than `rank` and in the way, so that each turn waits for its predecessor. */
-  blockerOf(access: Access, takesLocks: boolean, rank: number): Reservation | undefined {
+  blockerOf(access: Access, takesLocks: boolean, rank: number, yieldsToWriters = false): Reservation | undefined {
     let found: Reservation | undefined
     const search = (candidates: Iterable<Reservation> = []): void => {
       for (const each of candidates)
-        if (each.rank < rank && each.rank > (found?.rank ?? -LAST) && each.blocks(access, takesLocks)) found = each
+        if (each.rank < rank && each.rank > (found?.rank ?? -LAST) && each.blocks(access, takesLocks, yieldsToWriters))
+          found = each
     }
-    search(takesLocks && hasRanges(access) ? this.all : this.#ranged)
+    const meetsWriters = takesLocks || yieldsToWriters
+    search(meetsWriters && hasRanges(access) ? this.all : this.#ranged)
     for (const key of access.writes) search(this.#readers.get(key))
-    if (takesLocks) for (const key of [...access.reads, ...access.writes]) search(this.#writers.get(key))
+    if (meetsWriters) for (const key of [...access.reads, ...access.writes]) search(this.#writers.get(key))
     return found
   }
 
   /** Whether no older reservation is in the way. A lock wait only needs its keys to be unlocked. */
   isNext(reservation: Reservation): boolean {
-    const { turn, blocker, access, rank } = reservation
+    const { turn, blocker, access, rank, yieldsToWriters } = reservation
     if (turn === undefined || blocker === 'none') return true
     if (blocker === undefined || blocker.isOver || blocker.isStuck)
-      reservation.blocker = this.blockerOf(access, turn.takesLocks, rank) ?? 'none'
+      reservation.blocker = this.blockerOf(access, turn.takesLocks, rank, yieldsToWriters) ?? 'none'
     return reservation.blocker === 'none'
   }
 

@@ -11,10 +11,11 @@
  *   another lock has overtaken it, it joins the shard's next *drain*, during which conflicting prepares are rejected.
  *   A longer gap follows each drain, so that many blocked readers cost the writers little.
  * - A *turn* belongs to a transaction that has lost or has met a lock. It is granted when no older reservation and no
- *   lock is in its way. From its arrival, it holds back conflicting prepares, and transactions that write what it has
- *   read. It ends when its transaction succeeds in this shard, or *lapses* after twice the time that the transaction
- *   expects to need. A turn that lapses or is given up lets two waiting turns go, so callers that do not retry cost
- *   only logarithmic time.
+ *   lock is in its way. From its arrival, it holds back transactions that write what it has read, and prepares that
+ *   write what it writes. It holds back shared locks only once it has met some, so that a reader need not wait for a whole
+ *   queue of writers. It ends when its transaction succeeds in this shard, or *lapses* after twice the time that the
+ *   transaction expects to need. A turn that lapses or is given up lets two waiting turns go, so callers that do not
+ *   retry cost only logarithmic time.
  *
  * A caller that cannot identify its next attempt, such as a plain `txn`, gets an *open* turn. It is short, and goes to
  * the first such transaction that is not much further from its deadline.
@@ -35,6 +36,7 @@ import {
   blockingLocks,
   excludes,
   type KvHolder,
+  type KvResult,
   type LockConflict,
   NO_ACCESS,
 } from '../../machine/index.ts'
@@ -55,11 +57,15 @@ const STUCK_MS = 1_000
 const TURN_MARGIN_MS = 20
 /** The longest wait of a transaction without a ticket, whose caller may not intend to retry. */
 const PLAIN_WAIT_MS = 100
-/** Two times that different processes report count as equal within this tolerance. */
-const SKEW_MS = 500
+/** Exceeds the waits at a leader, so that callers who start an equal timeout with each attempt share open turns. */
+const DEADLINE_SLACK_MS = 500
+const CLOCK_STEP_MS = 2_000
 const SWEEP_MS = 10
 /** Twice the resolution of a rank. */
 const RANK_STEP_MS = 2 ** -11
+
+/** A router of 0.7.0 has no id. */
+type AnyTicket = Omit<Ticket, 'id'> & { readonly id?: number }
 
 export interface ReservationOptions {
   readonly storeId: string
@@ -113,7 +119,7 @@ export class Reservations {
    * Parks a transaction's request until its turn, which replaces its earlier turn in this shard. Returns the age that it
    * gains by taking an open turn.
    */
-  waitForTurn(replica: Replica, wait: TurnWait, ticket: Ticket | undefined): number {
+  waitForTurn(replica: Replica, wait: TurnWait, ticket: AnyTicket | undefined): number {
     const { call, access, takesLocks, isOptional, isLost } = wait
     const contender = this.#contenderOf(call, ticket)
     // A loser must not take an open turn, or a loop that always fails would stay the oldest for ever.
@@ -123,7 +129,10 @@ export class Reservations {
     // Requests that arrive together must still have an order.
     if (ticket === undefined) rank = this.#lastUnticketedRank = Math.max(rank, this.#lastUnticketedRank + RANK_STEP_MS)
     const untilMs = isOptional ? lastOptionalWaitMs(call, ticket) : lastWaitMs(call)
-    this.#add(replica, new Reservation(wait, { ...contender, rank, takesLocks, isOptional, isLost }, untilMs))
+    const reservation = new Reservation(wait, { ...contender, rank, takesLocks, isOptional, isLost }, untilMs)
+    reservation.hasMetReaders = own?.hasMetReaders === true
+    reservation.yieldsToWriters = own !== undefined
+    this.#add(replica, reservation)
     return Math.max(0, Math.ceil(contender.rank - rank))
   }
 
@@ -146,9 +155,14 @@ export class Reservations {
     const { ticket, command } = request
     const step = stepOf(replica.machine, call)
     if (ticket === undefined && step !== undefined) {
-      // A coordinator of 0.7.0 cannot ask for a turn, so it yields only to drains.
-      if (step !== 'prepare' || request.isOverdue === true) return true
-      return !queue.all.some((each) => each.isDraining && each.blocks(this.accessOf(call), true))
+      // A coordinator of 0.7.0 has waited for its turn beforehand, if at all, so it yields only to drains.
+      if (step === 'finish') return true
+      const access = this.accessOf(call)
+      const isDrained = step === 'prepare' && queue.all.some((each) => each.isDraining && each.blocks(access, true))
+      if (isDrained && request.isOverdue !== true) return false
+      const open = this.#turnOf(replica, this.#contenderOf(call, undefined), access)
+      if (open !== undefined) this.#use(open, call)
+      return true
     }
     if (ticket === undefined && !(queue.all.some(({ turn }) => turn) && replica.machine.comparison?.(command)))
       return true
@@ -163,9 +177,11 @@ export class Reservations {
   }
 
   /** Ends the turn that a write has used, unless its transaction will try again. */
-  applied(replica: Replica, call: Call, willRetry: boolean): void {
+  applied(replica: Replica, call: Call, result: KvResult['kind']): void {
     const used = this.#queues.has(replica) ? this.#used.get(call) : undefined
     if (used === undefined) return
+    used.hasMetReaders ||= result === 'busy'
+    const willRetry = result === 'conflict' || result === 'busy'
     if (willRetry && used.turn !== undefined) used.untilMs = this.#clock.nowMs() + turnLengthMs(used, used.turn)
     else used.isOver = true
   }
@@ -248,18 +264,19 @@ export class Reservations {
     const own = id === undefined ? undefined : all.find(({ turn, isOver }) => turn?.id === id && !isOver)
     if (own !== undefined || isReturning || access === undefined) return own
     return all.find(
-      (each) => each.isOpen && deadlineMs <= (each.turn?.deadlineMs ?? 0) + SKEW_MS && each.blocks(access, false),
+      (each) =>
+        each.isOpen && deadlineMs <= (each.turn?.deadlineMs ?? 0) + DEADLINE_SLACK_MS && each.blocks(access, false),
     )
   }
 
-  /** All leaders use the router's start time, so that they agree on the order, unless its clock is wrong. */
-  #contenderOf({ arrivedMs, deadlineMs }: Call, ticket: Ticket | undefined): Contender {
+  /** Corrects a wrong clock only in coarse steps, so that all leaders give all runs of a transaction the same rank. */
+  #contenderOf({ arrivedMs, deadlineMs }: Call, ticket: AnyTicket | undefined): Contender {
     const arrivedWallMs = this.#clock.wallMs() - (this.#clock.nowMs() - arrivedMs)
     if (ticket === undefined) return { id: undefined, isReturning: false, rank: arrivedWallMs, deadlineMs, turnMs: 0 }
     const { id, isReturning, startedMs, ageMs, remainingMs, workMs } = ticket
-    const estimateMs = arrivedWallMs - ageMs
+    const errorMs = arrivedWallMs - ageMs - startedMs
     // The fraction breaks ties.
-    const rank = (Math.abs(startedMs - estimateMs) <= SKEW_MS ? startedMs : estimateMs) + id / 2 ** 32
+    const rank = startedMs + CLOCK_STEP_MS * Math.round(errorMs / CLOCK_STEP_MS) + (id ?? 0) / 2 ** 32
     const turnMs = Math.min(2 * workMs, remainingMs, LIMITS.requestTimeoutMsMax)
     return { id, isReturning, rank, deadlineMs: arrivedMs + remainingMs, turnMs }
   }
@@ -290,6 +307,7 @@ export class Reservations {
   #findLocks({ machine: { locks } }: Replica, reservation: Reservation): void {
     reservation.locks = locks === undefined ? [] : blockingLocks(locks, reservation.access)
     for (const lock of reservation.locks) this.#examine(lock)
+    reservation.hasMetReaders ||= reservation.locks.some(({ key }) => locks?.against(key, 'read') === undefined)
     if (reservation.locks.length > 0) this.#options.onBlocked()
   }
 
@@ -339,6 +357,6 @@ function lastWaitMs({ arrivedMs, deadlineMs }: Call): number {
   return (arrivedMs + deadlineMs) / 2
 }
 
-function lastOptionalWaitMs(call: Call, ticket: Ticket | undefined): number {
+function lastOptionalWaitMs(call: Call, ticket: AnyTicket | undefined): number {
   return Math.min(lastWaitMs(call), ticket === undefined ? call.arrivedMs + PLAIN_WAIT_MS : LAST)
 }

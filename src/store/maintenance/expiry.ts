@@ -16,11 +16,10 @@
  *   (`src/placement/time-keeper.ts`).
  * - An index entry can be stale, but is never missing.
  *
- * Expiry can be late: it waits while the store has no cluster time, or the shard has no quorum. A locked key is
- * reserved like that of any blocked write, and its `expire` is proposed again once it is free. A
- * shard that does not respond is skipped until the next scan, so that it does not delay the others. Index entries of
- * shards led elsewhere are skipped until this store gains a leadership. The data store prunes the stale entries that no
- * leader proposes.
+ * Expiry can be late: it waits while the store has no cluster time, or the shard has no quorum. A locked key is reserved
+ * like that of any blocked write, and its `expire` is proposed again once it is free. A shard that does not respond is
+ * skipped until the next scan, so that it does not delay the others. Index entries of shards led elsewhere are skipped
+ * until this store gains a leadership. The data store prunes the stale entries that no leader proposes.
  */
 
 import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'

@@ -93,7 +93,7 @@ class Leader {
   win(command: KvCommand, ticket?: Ticket): void {
     const call = this.write(command, { ticket })
     assert.equal(this.reservations.admits(this.replica, call), true)
-    this.reservations.applied(this.replica, call, false)
+    this.reservations.applied(this.replica, call, 'operations')
     this.reservations.advance(this.replica)
   }
 }
@@ -164,14 +164,22 @@ test('turns go to the oldest transaction, and hold back only younger ones that w
   leader.lose('holder', commit('k', 'kc'), leader.ticket(7, 50))
   for (const ticket of tickets) leader.lose(String(ticket.id), commit('k', 'k'), ticket)
   const admits = (command: KvCommand) => leader.admits(command, { ticket: leader.ticket(9) })
-  assert.deepEqual([commit('k', 'k'), prepare('c', ''), prepare('', 'c')].map(admits), [false, false, false])
-  assert.deepEqual([commit('k', 'x'), commit('x', 'c'), prepare('x', 'y')].map(admits), [true, true, true])
+  assert.deepEqual([commit('k', 'k'), prepare('', 'k'), prepare('', 'c')].map(admits), [false, false, false])
+  assert.deepEqual([commit('k', 'x'), commit('x', 'c'), prepare('kc', 'y')].map(admits), [true, true, true])
   assert.equal(leader.admits({ kind: 'operations', rangeEpoch: 1, atomic: true, operations: [remove('k')] }), true)
   assert.equal(leader.admits(prepare('k', 'k')), true, 'a coordinator of 0.7.0')
   assert.equal(leader.admits(prepare('k', 'k'), { ticket: leader.ticket(9), isOverdue: true }), true)
   leader.win(commit('k', 'kc'), leader.ticket(7, 50))
   leader.win(commit('k', 'k'), tickets[1])
   assert.deepEqual(leader.resumed, ['holder', '1', '2'])
+})
+
+test('all runs of a transaction have the same rank, whatever their delay', () => {
+  const leader = new Leader()
+  const [older, younger] = [leader.ticket(1, 1, { startedMs: 1e12 }), leader.ticket(2, 0, { startedMs: 1e12 + 1 })]
+  leader.lose('younger', commit('k', 'k'), younger)
+  leader.clock.advance(100)
+  assert.equal(leader.admits(commit('k', 'k'), { ticket: older }), true)
 })
 
 test('a wrong clock neither gains nor loses a place', () => {

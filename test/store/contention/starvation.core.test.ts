@@ -236,6 +236,49 @@ test('a call that loses its last run leaves no turn in any shard', () =>
     assert.ok(tookMs < 100, `${tookMs} ms`)
   }))
 
+test('a burst of calls on two hot keys in different shards commits without idle turns', () =>
+  withShards(1, ['m'], async ({ client: db }) => {
+    const addToBoth = async (tx: Tx): Promise<void> => {
+      for (const key of ['h', 'z']) tx.put(key, String(((await tx.json<number>().get(key)) ?? 0) + 1))
+    }
+    const calls = Array.from({ length: 100 }, () => db.transact(addToBoth))
+    const tookMs = await durationOf(Promise.all(calls))
+    assert.deepEqual(await db.json().getMany(['h', 'z']), [100, 100])
+    assert.ok(tookMs < 5_500, `${tookMs} ms`)
+  }))
+
+test('a cross-shard transaction that only reads a hot key does not wait for the queue of its writers', () =>
+  withShards(3, ['m'], ({ client: db }) =>
+    beside(
+      10,
+      () => db.transact(slowly(200, 'x')),
+      async () => {
+        await sleep(500)
+        for (const written of [[], ['a']]) {
+          const read = (tx: Tx) => tx.getMany(['b', 'x']).then(() => written.map((key) => tx.put(key, '')))
+          const tookMs = await durationOf(db.transact(read))
+          assert.ok(tookMs < 200, `${tookMs} ms`)
+        }
+      },
+    ),
+  ))
+
+test('a router of 0.7.0 waits for its turn with a get', () =>
+  withShards(1, [], async (cluster) => {
+    const { client: db } = cluster
+    const { revision } = await db.put('x', '0')
+    const slow = db.transact(slowly(100, 'x'))
+    await sleep(50)
+    await db.put('z', '')
+    await sleep(80)
+    const { id: shard, epoch } = await cluster.router.locate('x')
+    const turn = { revision, remainingMs: 10_000 }
+    const get = { kind: 'get', shard, rangeEpoch: epoch.range, consistency: 'linearizable', keys: ['x'], turn } as const
+    const reply = await cluster.ask('s1', get)
+    await slow
+    assert.equal(reply.kind === 'get' && reply.values[0]?.revision, (await db.getEntry('x'))?.revision)
+  }))
+
 for (const keys of [['n'], ['n', 'a']])
   test(`plain compare-and-set loops on ${keys} take turns`, () =>
     withShards(3, ['m'], async ({ client: db }) => {

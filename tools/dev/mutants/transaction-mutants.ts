@@ -49,17 +49,16 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     id: 'let a younger transaction take the turn',
     area: 'transactions',
     file: 'src/store/contention/reservation-list.ts',
-    before:
-      'return takesLocks ? excludes(access, this.access) : this.turn !== undefined && invalidates(access, this.access)',
-    after: 'return takesLocks && (excludes(access, this.access) || invalidates(access, this.access))',
+    before: 'if (invalidates(access, this.access) || (takesLocks',
+    after: 'if ((takesLocks',
     breaks: 'fast transactions do not starve a slow one',
   },
   {
     id: 'trust the clock of a ticket',
     area: 'transactions',
     file: 'src/store/contention/reservations.ts',
-    before: '<= SKEW_MS ? startedMs : estimateMs',
-    after: '>= 0 ? startedMs : estimateMs',
+    before: 'Math.round(errorMs / CLOCK_STEP_MS)',
+    after: '0 * errorMs',
     breaks: 'a wrong clock does not change the order of turns',
   },
   {

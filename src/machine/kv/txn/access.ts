@@ -33,9 +33,14 @@ export function invalidates(writer: Access, reader: Access): boolean {
   return changes(writer, reader.reads, reader.scanned)
 }
 
+/** Whether both write the same key. */
+export function overwrites(one: Access, other: Access): boolean {
+  return changes(one, other.writes, other.deleted)
+}
+
 /** Whether the locks of one access would block the other. */
 export function excludes(one: Access, other: Access): boolean {
-  return invalidates(one, other) || invalidates(other, one) || changes(one, other.writes, other.deleted)
+  return invalidates(one, other) || invalidates(other, one) || overwrites(one, other)
 }
 
 /** The locks that block the access: for each key the oldest, and for each range all. */
