@@ -13,6 +13,8 @@ import { claimNetwork } from '../../../support/network-lock.ts'
 const WAIT_MS = 90_000
 /** After `kill-all` no store can report, and a leader transfer or a move is not a problem. */
 const WITHOUT_FINDING = ['kill-all', 'transfer', 'move']
+/** Not caused by a fault: the gateways of this cluster have tokens, and its broker has none. */
+const STANDING = 'broker-open'
 
 /** Chooses the strongest form of each fault, because a mild delay is within the supported range. */
 class Strongest extends SeededRandom {
@@ -39,7 +41,7 @@ test('each fault is reported and clears', async (t) => {
       await poll(`${id} reports a healthy cluster`, WAIT_MS, async () => {
         const { findings = [] } = (await cluster.json(id, '/admin/status')) as StatusDocument
         assert.deepEqual(
-          findings.filter(({ code, severity }) => severity !== 'info' || codes.includes(code)),
+          findings.filter(({ code, severity }) => code !== STANDING && (severity !== 'info' || codes.includes(code))),
           [],
         )
         return true
