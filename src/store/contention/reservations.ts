@@ -25,7 +25,8 @@
  * - Safety depends on none of this. The state machine validates every command, and a leader change drops everything.
  * - A waiting request holds no locks. A step of two-phase commit may hold some elsewhere, so it is rejected instead of
  *   parked, and its coordinator releases them before it asks for turns.
- * - A transaction has the same age in all shards, and waits only for older ones, so turns cannot deadlock.
+ * - A transaction has the same age in all shards, and waits only for older ones, so turns do not deadlock. If a
+ *   wrong clock makes leaders disagree, one of the turns lapses.
  * - A request waits for at most half of its timeout, so that its outcome stays definite.
  * - A reservation behind a stuck lock holds nothing back, because that would not free its keys.
  */
@@ -60,6 +61,8 @@ const PLAIN_WAIT_MS = 100
 /** Exceeds the waits at a leader, so that callers who start an equal timeout with each attempt share open turns. */
 const DEADLINE_SLACK_MS = 500
 const CLOCK_STEP_MS = 2_000
+/** Below the first wait of a router's request, which is a second. */
+const YIELD_AGE_MS = 500
 const SWEEP_MS = 10
 /** Twice the resolution of a rank. */
 const RANK_STEP_MS = 2 ** -11
@@ -131,7 +134,8 @@ export class Reservations {
     const untilMs = isOptional ? lastOptionalWaitMs(call, ticket) : lastWaitMs(call)
     const reservation = new Reservation(wait, { ...contender, rank, takesLocks, isOptional, isLost }, untilMs)
     reservation.hasMetReaders = own?.hasMetReaders === true
-    reservation.yieldsToWriters = own !== undefined
+    // The age counts too, because a wait that has timed out leaves no turn behind.
+    reservation.yieldsToWriters = own !== undefined || (ticket?.ageMs ?? 0) >= YIELD_AGE_MS
     this.#add(replica, reservation)
     return Math.max(0, Math.ceil(contender.rank - rank))
   }

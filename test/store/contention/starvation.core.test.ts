@@ -263,6 +263,15 @@ test('a cross-shard transaction that only reads a hot key does not wait for the 
     ),
   ))
 
+test('a slow transaction that only reads a hot key gets a turn behind a long queue of its writers', () =>
+  withShards(3, ['m'], ({ client: db }) =>
+    beside(
+      15,
+      () => db.transact(slowly(200, 'x')),
+      () => sleep(500).then(() => db.transact(slowly(1_000, 'a'), { attempts: 3 })),
+    ),
+  ))
+
 test('a router of 0.7.0 waits for its turn with a get', () =>
   withShards(1, [], async (cluster) => {
     const { client: db } = cluster
