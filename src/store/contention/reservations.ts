@@ -132,7 +132,9 @@ export class Reservations {
     // Requests that arrive together must still have an order.
     if (ticket === undefined) rank = this.#lastUnticketedRank = Math.max(rank, this.#lastUnticketedRank + RANK_STEP_MS)
     const untilMs = isOptional ? lastOptionalWaitMs(call, ticket) : lastWaitMs(call)
-    const reservation = new Reservation(wait, { ...contender, rank, takesLocks, isOptional, isLost }, untilMs)
+    // The commit of a rerun asks again, and knows less about the time that it needs.
+    const turnMs = Math.max(contender.turnMs, own?.turn?.turnMs ?? 0)
+    const reservation = new Reservation(wait, { ...contender, rank, turnMs, takesLocks, isOptional, isLost }, untilMs)
     reservation.hasMetReaders = own?.hasMetReaders === true
     // The age counts too, because a wait that has timed out leaves no turn behind.
     reservation.yieldsToWriters = own !== undefined || (ticket?.ageMs ?? 0) >= YIELD_AGE_MS

@@ -205,6 +205,13 @@ test('a turn lasts twice its work, and each lapse lets two more go', () => {
   assert.equal(leader.clock.fired, fired, 'the timer has stopped')
 })
 
+test('a turn that is asked for again does not get shorter', () => {
+  const leader = new Leader()
+  for (const workMs of [500, 0]) leader.lose('holder', commit('k', 'k'), leader.ticket(1, 0, { workMs }))
+  leader.clock.advance(900)
+  assert.equal(leader.admits(commit('k', 'k'), { ticket: leader.ticket(2) }), false)
+})
+
 test('an open turn goes to a caller without a ticket that is not much further from its deadline', () => {
   const leader = new Leader()
   for (const name of ['a', 'b']) leader.lose(name, commit('k', 'k'), undefined, 5_000)
