@@ -13,8 +13,12 @@ const ROUND_TRIPS = 45
 /** A victim that conflicts with a serial workload waits for each of its callers, twice if it also loses once. */
 const ROUND_TRIPS_PER_CALLER = 12
 
-function boundMs({ workload, callers, roundTripMs }: Pair): number {
-  return BASE_MS + roundTripMs * (ROUND_TRIPS + (WORKLOADS[workload].isSerial ? ROUND_TRIPS_PER_CALLER * callers : 0))
+/** A snapshot whose first drain is too short for a slow network waits for the gap that follows it. */
+const BARRIER_GAP_MS = 3_000
+
+function boundMs({ workload, victim, callers, roundTripMs }: Pair): number {
+  const baseMs = victim === 'snapshot' ? BARRIER_GAP_MS : BASE_MS
+  return baseMs + roundTripMs * (ROUND_TRIPS + (WORKLOADS[workload].isSerial ? ROUND_TRIPS_PER_CALLER * callers : 0))
 }
 
 for (const victim of Object.keys(VICTIMS) as Pair['victim'][])
