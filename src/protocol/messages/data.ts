@@ -69,7 +69,7 @@ export type DataRequest =
       /** No client waits for this write, so the leader may delay it for a few milliseconds to batch it. */
       readonly isDeferrable?: true | undefined
       readonly ticket?: Ticket | undefined
-      /** The coordinator has used half of its time, so no reservation holds this step back. */
+      /** The coordinator has waited for long enough, so no reservation holds this step back. */
       readonly isOverdue?: true | undefined
       /** The leader admits the write at the disk reserve, like a delete. */
       readonly usesReserve?: boolean | undefined
