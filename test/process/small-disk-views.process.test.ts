@@ -106,7 +106,14 @@ async function withCrowdedStore(
       const db = await connect(url)
       context.after(() => db.close())
       await writeAll(db, 0)
-      assert.equal((await run(['store', 'compact', 's1', '--wait', '-e', url])).exitCode, 0)
+      // RocksDB's own compactions briefly fill most of the disk, which leaves no room for another.
+      await poll('the engine to finish its compactions', 60_000, async () => {
+        const before = disk.usedPercent()
+        await sleep(1_000)
+        return Math.abs(disk.usedPercent() - before) < 1
+      })
+      const compaction = await run(['store', 'compact', 's1', '--wait', '-e', url])
+      assert.equal(compaction.exitCode, 0, compaction.stderr)
       await prepare(db)
       disk.fill(freeMiB * 1024 * 1024)
       await scenario(db, url, folder)
