@@ -249,7 +249,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   bulk: [
     'test/storage/raft-snapshots/worker-pool.test.ts',
     'test/placement/execution/slow-installation.test.ts',
-    'test/tools/transfer/bulk/bulk.slow.test.ts',
+    'test/tools/transfer/bulk/bulk.core.test.ts',
     'test/process/backup-bulk.core.test.ts',
   ],
   installation: ['test/storage/raft-snapshots/worker-fallback.test.ts'],
