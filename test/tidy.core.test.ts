@@ -176,7 +176,7 @@ const HOUSE: readonly House[] = [
     fine: {
       'src/features/one/routes.ts': "import { z } from 'zod'\n",
       'src/transport/a.ts': "import { connect } from 'nats'\n",
-      'test/a.ts': "import fc from 'fast-check'\n",
+      'test/a.ts': "import * as fc from 'fast-check'\n",
     },
   },
   {

@@ -1,7 +1,7 @@
 /** The array operations of hot paths against the plain ones. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { appended, removeAt, sortBy } from '../../src/base/index.ts'
 
 const texts = fc.array(fc.constantFrom('', 'a', 'a\0', 'b', '\u00ff'), { maxLength: 6 })

@@ -1,7 +1,7 @@
 /** Buffered output keeps its order, whether copied or referenced. */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ChunkPool, Output } from '../../src/broker/output.ts'
 
 describe('the output of a connection', () => {

@@ -1,7 +1,7 @@
 /** The parser yields the same operations however the stream is chunked, and never throws. */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ProtocolParser, type ProtocolSink } from '../../src/broker/parser.ts'
 
 const LIMITS = { controlLineBytesMax: 64, payloadBytesMax: 200 }

@@ -1,7 +1,7 @@
 /** Compares the index and the route table with a linear scan of all subscriptions. */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { RouteTable } from '../../src/broker/route-table.ts'
 import {
   hasWildcard,

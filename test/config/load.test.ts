@@ -1,7 +1,7 @@
 /** Configuration sources, precedence, defaults and serialisation. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { formatConfig, formatSettings, REDACTED, redactConfig } from '../../src/config/index.ts'
 import { scaled } from '../support/scale.ts'
 import { configOf, errorsOf, load, loadGood } from './support.ts'

@@ -1,7 +1,7 @@
 /** Cluster-wide settings: precedence and atomic validation of patches. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { acceptsSetting, effectiveConfig, loadConfig, planPatch, shownSettings } from '../../src/config/index.ts'
 import { SETTINGS } from '../../src/config/settings.ts'
 

@@ -1,7 +1,7 @@
 /** Parsers for sizes, durations and addresses, and spelling suggestions. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   environmentName,
   formatBytes,

@@ -2,7 +2,7 @@
 // Runs in a process of its own: it changes the time zone.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { LIMITS } from '../../src/base/index.ts'
 import { quantile, requestHistogram, since } from '../../src/console/api/latency.ts'
 import type { Shard } from '../../src/console/api/shapes.ts'

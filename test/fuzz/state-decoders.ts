@@ -1,6 +1,6 @@
 /** Fuzz targets for stored data: commands, records, segments and state. */
 import { crc32 } from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   changeFromPlain,
   changeToPlain,

@@ -2,7 +2,7 @@
  * The decoders of what crosses a wire: frames, messages, requests, replies, the broker's protocol. See `decoder.ts` for
  * what an item says.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { parseConnectOptions } from '../../src/broker/connect-options.ts'
 import { ProtocolParser } from '../../src/broker/parser.ts'
 import {

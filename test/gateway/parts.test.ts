@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encode } from '@msgpack/msgpack'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { AssertionFailure, type Clock } from '../../src/base/index.ts'
 import { decodeCursor, encodeCursor } from '../../src/gateway/encoding/cursor.ts'
 import { checkJsonShape, checkMsgpackShape } from '../../src/gateway/encoding/document-shape.ts'

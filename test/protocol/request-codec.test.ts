@@ -1,7 +1,7 @@
 /** The request and reply codecs: round trips, golden bytes and malformed input. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { LIMITS } from '../../src/base/index.ts'
 import { pack, unpack } from '../../src/machine/index.ts'
 import {

@@ -1,7 +1,7 @@
 /** Property tests for quorum arithmetic, membership transitions and the in-memory log structures. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { entryBytes } from '../../src/raft/entry.ts'
 import { EntryBuffer } from '../../src/raft/entry-buffer.ts'
 import {

@@ -1,7 +1,7 @@
 /** Round trips and input validation for the plain encodings and deltas. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   applyDelta,
   changeFromPlain,

@@ -1,7 +1,7 @@
 /** Map lookups and changes. After any sequence of changes, the map must cover every key exactly once. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   applyChange,
   compareEpochs,

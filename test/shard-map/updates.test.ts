@@ -1,7 +1,7 @@
 /** With delayed, duplicated and reordered shard reports, the map stays valid and converges to the true state. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { applyChange, type Shard, type ShardMap, splitShard, updateShards, violations } from '../../shard-map/index.ts'
 import { bootstrapped, history, store } from '../support/builders/map-arbitraries.ts'
 import { scaled } from '../support/scale.ts'

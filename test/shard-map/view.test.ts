@@ -1,7 +1,7 @@
 /** A router's view covers every key exactly once and never regresses, for any order of updates. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { EMPTY_MAP, locate, type Shard, type ShardMap, withShard } from '../../shard-map/index.ts'
 import { bootstrapped, history, key } from '../support/builders/map-arbitraries.ts'
 

@@ -3,7 +3,7 @@
  * Override it with `TEST_SEED=N npm test`. A test file run on its own gets a fresh seed.
  */
 import { randomInt } from 'node:crypto'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 const FRESH_SEED_MAX = 1_000_000
 

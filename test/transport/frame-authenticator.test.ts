@@ -1,7 +1,7 @@
 /** Frame authentication and rolling rotation of the cluster key. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { FrameAuthenticator } from '../../src/transport/frame-authenticator.ts'
 import { createMemoryHub, type FrameKeys, openMemoryTransport, TransportError } from '../../src/transport/index.ts'
 import { realClock, testRandom } from '../support/clocks/real-clock.ts'

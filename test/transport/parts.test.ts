@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { decode, encode } from '@msgpack/msgpack'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { LIMITS } from '../../src/base/index.ts'
 import { RAFT, REQUEST } from '../../src/transport/channels.ts'
 import {

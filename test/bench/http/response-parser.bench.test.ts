@@ -1,7 +1,7 @@
 /** The response parser against responses of every framing, cut anywhere, and against bytes that are not HTTP. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ResponseParser } from '../../../bench/http/index.ts'
 
 interface Seen {

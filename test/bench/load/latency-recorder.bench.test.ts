@@ -1,7 +1,7 @@
 /** Percentiles against exact ones. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { LatencyRecorder } from '../../../bench/load/index.ts'
 
 const RELATIVE_ERROR_MAX = 0.008

@@ -1,7 +1,7 @@
 /** The read verifier detects injected violations, accepts valid histories and agrees with its definition. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Ledger, type ReadTicket, type ReadValue, type Verdict } from '../../../bench/load/index.ts'
 
 const KEY = 0

@@ -1,7 +1,7 @@
 /** Self-describing values expose any corruption. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { compress } from 'snappyjs'
 import { BULK_SHAPE, Workload } from '../../../bench/bulk/workload.ts'
 import { documentText, isValueOfKey, VALUE_BYTES_MIN, ValueCodec, type ValueKind } from '../../../bench/load/index.ts'

@@ -1,7 +1,7 @@
 /** Key choice, key text and random numbers: that the distributions are what their names say. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   createKeyChooser,
   KeySpace,

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Clock, EventRecord } from '../../../src/base/index.ts'
 import { rejection } from '../../../src/gateway/failures.ts'
 import type { Exchange } from '../../../src/gateway/http/exchange.ts'

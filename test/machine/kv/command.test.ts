@@ -1,7 +1,7 @@
 /** The key-value command codec: round trips, golden bytes and malformed input. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   decodeKvCommand,
   decodeRecord,

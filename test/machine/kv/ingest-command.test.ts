@@ -1,7 +1,7 @@
 /** The ingest command has the effect of a batch of its puts. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { LIMITS } from '../../../src/base/index.ts'
 import { blockOf, commandKeys, decodeKvCommand, encodeKvCommand, type KvCommand } from '../../../src/machine/index.ts'
 import { sortedPuts } from '../../support/builders/machine-arbitraries.ts'

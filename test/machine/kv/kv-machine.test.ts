@@ -1,7 +1,7 @@
 /** The key-value machine: revisions, conditions, atomicity, epochs, ranges, and reading only declared keys. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   decodeRecord,
   encodeKvCommand,

@@ -1,7 +1,7 @@
 /** TTLs in the key-value machine: expiry, renewal and completeness of the expiry index. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { LIMITS } from '../../../src/base/index.ts'
 import {
   decodeRecord,

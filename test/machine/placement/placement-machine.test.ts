@@ -1,7 +1,7 @@
 /** The placement machine: bootstrap, id allocation, versioned settings and restarts. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type MapChange, planBootstrap, type StoreInfo } from '../../../shard-map/index.ts'
 import {
   encodePlacementCommand,

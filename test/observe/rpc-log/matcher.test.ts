@@ -1,7 +1,7 @@
 /** Matching of responses to requests in the RPC log. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { RPC_KIND, type RpcRecorder } from '../../../src/base/index.ts'
 import type { CompletedCall } from '../../../src/observe/rpc-log/call.ts'
 import { Matcher, type RecordedMessage } from '../../../src/observe/rpc-log/matcher.ts'

@@ -1,7 +1,7 @@
 /** The Raft message codec: round trips, golden bytes and malformed input. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { decodeRaftMessage, encodeRaftMessage } from '../../../src/protocol/index.ts'
 import type { Entry, Message } from '../../../src/raft/index.ts'
 import { membership, message, snapshotMessage, u48 } from '../../support/builders/protocol-arbitraries.ts'

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { decodeSnapshotItem, encodeSnapshotItem, type SnapshotItem } from '../../../src/protocol/index.ts'
 import { u48 } from '../../support/builders/protocol-arbitraries.ts'
 import { scaled } from '../../support/scale.ts'

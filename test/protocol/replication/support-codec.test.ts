@@ -1,7 +1,7 @@
 /** The store-liveness codec: round trips, golden bytes and malformed input. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { decodeSupportItem, encodeSupportItem } from '../../../src/protocol/index.ts'
 import { supportItem } from '../../support/builders/protocol-arbitraries.ts'
 import { hex, plain } from '../plain.ts'

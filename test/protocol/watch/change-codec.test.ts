@@ -1,7 +1,7 @@
 /** Watch positions and the change codec. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   ChangeScan,
   changeWithin,

@@ -1,7 +1,7 @@
 /** The index of watched spans, against a plain list. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { InterestIndex, type KeySpan } from '../../../src/protocol/index.ts'
 
 function found(index: InterestIndex<KeySpan>, key: string): KeySpan[] {

@@ -1,7 +1,7 @@
 /** The stored format of a collection, which is public, and the order of its entries. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Layout, type Scalar } from '../../../src/recipes/collection/layout.ts'
 import { Collection } from '../../../src/recipes/index.ts'
 import { codePoint } from '../../support/code-point.ts'

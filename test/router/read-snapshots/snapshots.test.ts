@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { LIMITS } from '../../../src/base/index.ts'
 import { errorValue, type Reply, type Request } from '../../../src/protocol/index.ts'
 import { decodeSnapshotId, encodeSnapshotId } from '../../../src/router/read-snapshots/snapshot-id.ts'

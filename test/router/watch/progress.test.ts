@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Timetable } from '../../../src/router/watch/timetable.ts'
 import { poll } from '../../../tools/dev/cluster/poll.ts'
 import { pauseProcess } from '../../support/clocks/virtual-time.ts'

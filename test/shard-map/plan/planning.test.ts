@@ -1,7 +1,7 @@
 /** Bootstrap planning and the standalone leader balancer. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   applyChange,
   EMPTY_MAP,

@@ -1,7 +1,7 @@
 /** Metadata rows and expiry index entries move with their keys and are invisible to range reads. */
 import assert from 'node:assert/strict'
 import { describe, type TestContext, test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ownerOfRow } from '../../../src/base/index.ts'
 import {
   belongsTo,

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { METADATA_INTENT, metadataRowOf } from '../../../src/base/index.ts'
 import { belongsTo, metadataRowsOf, USER_KEYS_END } from '../../../src/storage/data-keys.ts'
 import { type DataStore, MemoryDisk, openDataStore, type ScanOptions } from '../../../src/storage/index.ts'

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expiryRowKey, expiryRowsFrom } from '../../../src/storage/data-keys.ts'
 import { type DataStore, DataStoreError, MemoryDisk } from '../../../src/storage/index.ts'
 import { ENGINE_KEY, encodeFormatVersion, engineKey, FORMAT_KEY, stateKey } from '../../../src/storage/layout.ts'

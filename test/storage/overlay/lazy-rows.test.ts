@@ -1,7 +1,7 @@
 /** Lazy write intents behave like ordinary rows and are encoded only on demand. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { METADATA_INTENT, metadataRowOf } from '../../../src/base/index.ts'
 import { EXPIRY_INDEX, metadataRowsOf } from '../../../src/storage/data-keys.ts'
 import { type DataStore, type KeyRange, type LazyPut, MemoryDisk, openDataStore } from '../../../src/storage/index.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { silentLogger } from '../../../src/base/index.ts'
 import { LogStoreError, type MemoryFiles, openSegmentLog } from '../../../src/storage/index.ts'
 import { encodeSegmentHeader } from '../../../src/storage/segment-log/layout.ts'

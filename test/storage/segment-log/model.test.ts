@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { SeededRandom } from '../../../src/base/index.ts'
 import { type LogStore, MemoryFiles } from '../../../src/storage/index.ts'
 import { scaled } from '../../support/scale.ts'

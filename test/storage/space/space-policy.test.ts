@@ -1,7 +1,7 @@
 /** The space policy, and the ledger that supplies its counts. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { DiskStats } from '../../../src/base/index.ts'
 import { MemoryDisk, MemoryKvStore } from '../../../src/storage/engines/memory/index.ts'
 import { assessDisk, compactionRoomBytes, UNKNOWN_DISK } from '../../../src/storage/index.ts'

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { keyFromText, keyToText } from '../../../shard-map/index.ts'
 import { shortestSeparator } from '../../../src/base/index.ts'
 import { type DataStore, MemoryDisk } from '../../../src/storage/index.ts'

@@ -1,5 +1,5 @@
 /** Arbitrary messages of replica comparisons. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { planPlacementShard } from '../../../shard-map/index.ts'
 import { NO_HASH_REASONS, type Reply, type Request } from '../../../src/protocol/index.ts'
 

@@ -1,7 +1,7 @@
 /**
  * Random keys, operations and commands for property tests: few distinct keys, so that operations meet.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { METADATA_DEDUP, metadataRowOf } from '../../../src/base/index.ts'
 import type {
   KvAttempt,

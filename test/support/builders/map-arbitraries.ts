@@ -1,5 +1,5 @@
 /** Generates valid maps for property tests, from a bootstrap and a random history of changes. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   applyChange,
   EMPTY_MAP,

@@ -1,5 +1,5 @@
 /** Random requests of people to the placement driver, and random operators in every state. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { SCHEDULERS } from '../../../shard-map/index.ts'
 import type { OperateRequest } from '../../../src/protocol/index.ts'
 import { key } from './map-arbitraries.ts'

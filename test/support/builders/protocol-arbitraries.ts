@@ -1,7 +1,7 @@
 /**
  * Random messages, requests and replies for property tests: every kind, with the corners of every field.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { DISK_STATES, LIMITS } from '../../../src/base/index.ts'
 import type { KvOperationResult, KvResult, LockConflict } from '../../../src/machine/index.ts'
 import {

@@ -1,5 +1,5 @@
 /** Random steps of a recovery, and surveys, for the property tests of requests and replies. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Shard } from '../../../shard-map/index.ts'
 import type { JsonValue } from '../../../src/machine/index.ts'
 import type { RecoveryStep, StoreInventory } from '../../../src/protocol/index.ts'

@@ -1,7 +1,7 @@
 /** The serializability checker detects the standard anomalies and accepts valid histories. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { SeededRandom } from '../../../src/base/index.ts'
 import { checkTransactions, type ListStep, type ListTransaction } from '../../../src/testing/index.ts'
 

@@ -1,7 +1,7 @@
 /** Unit tests of the transfer engine's components. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { LIMITS, revisionFloor } from '../../../src/base/index.ts'
 import { encodeChange } from '../../../src/protocol/index.ts'
 import { tokenCoverage, tokenReaches, tokenRevision } from '../../../src/router/index.ts'

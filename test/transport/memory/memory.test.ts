@@ -1,7 +1,7 @@
 /** Transport behaviour under exact, reproducible faults on a virtual clock. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { LIMITS, SeededRandom } from '../../../src/base/index.ts'
 import type { RequestFailure, Transport } from '../../../src/transport/index.ts'
 import { scaled } from '../../support/scale.ts'

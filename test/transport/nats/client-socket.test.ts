@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import type { Socket } from 'node:net'
 import { type TestContext, test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { silentLogger } from '../../../src/base/index.ts'
 import { toConnectionOptions } from '../../../src/transport/nats/nats-options.ts'
 import { NatsWire } from '../../../src/transport/nats/nats-wire.ts'

@@ -1,7 +1,7 @@
 /** Layout computations for charts, election diagrams and the heat map. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { EventRow } from '../../../../src/console/api/shapes.ts'
 import { link, routeOf } from '../../../../src/console/app/route.ts'
 import { niceTop, pathOf } from '../../../../src/console/parts/charts/chart-shape.ts'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { decode, encode } from '@msgpack/msgpack'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { failure } from '../../../support/gateway/fake-router.ts'
 import { checkProblem, type Harness, startHarness } from '../../../support/gateway/harness.ts'
 

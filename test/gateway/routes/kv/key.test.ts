@@ -1,7 +1,7 @@
 /** The contract of the single-key routes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { failure } from '../../../support/gateway/fake-router.ts'
 import { checkProblem, startHarness } from '../../../support/gateway/harness.ts'
 

@@ -1,7 +1,7 @@
 /** Results that are written as JSON directly are, character for character, what `JSON.stringify` makes of them. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { resultOf } from '../../../../src/gateway/routes/kv/operations.ts'
 import { listJson, resultJson } from '../../../../src/gateway/routes/kv/results.ts'
 import type { KvOperationResult } from '../../../../src/machine/index.ts'

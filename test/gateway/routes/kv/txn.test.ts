@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { decode, encode } from '@msgpack/msgpack'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type Client, HttpClient, RouterClient } from '../../../../src/client/index.ts'
 import type { WriteCallOptions } from '../../../../src/router/index.ts'
 import { newClientWorld } from '../../../../src/system/adapters.ts'

@@ -1,7 +1,7 @@
 /** Resolving cached intents and resolving stored intents after a restart must write the same data. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   decodeRecord,
   encodeKvCommand,

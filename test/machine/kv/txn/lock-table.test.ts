@@ -1,7 +1,7 @@
 /** Compares the lock table with a linear list of lock sets. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { KeyMap } from '../../../../src/base/index.ts'
 import { ByteReader } from '../../../../src/machine/index.ts'
 import { encodeLockSets, lockSetBytes, readLockSets } from '../../../../src/machine/kv/txn/lock-codec.ts'

@@ -1,7 +1,7 @@
 /** Single-shard transactions commit only if their read set is valid. Covers lost updates, write skew and phantoms. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { LIMITS } from '../../../../src/base/index.ts'
 import {
   decodeKvCommand,

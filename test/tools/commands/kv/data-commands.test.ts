@@ -1,7 +1,7 @@
 /** get, put, del and scan against a fake gateway: output formats, exit codes and binary data. */
 import assert from 'node:assert/strict'
 import { after, before, beforeEach, test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type FakeGateway, startFakeGateway } from '../../../support/cli/fake-gateway.ts'
 import { type Ran, type RunOptions, run } from '../../../support/cli/run.ts'
 import { codePoint } from '../../../support/code-point.ts'
