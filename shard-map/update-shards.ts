@@ -52,7 +52,7 @@ export function updateShards(
     waiting = []
   }
   // The batch does not fit as a whole. Try the reports individually until a pass accepts none.
-  for (let before = -1; waiting.length > 0 && waiting.length !== before; ) {
+  for (let before = -1; waiting.length > 0 && waiting.length !== before;) {
     before = waiting.length
     waiting = waiting.filter((report) => {
       const taken = mergeReports(shards, [report])

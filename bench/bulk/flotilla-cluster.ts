@@ -175,7 +175,7 @@ export class FlotillaCluster implements BulkCluster {
 
   async #holdsData({ id }: Member): Promise<boolean> {
     type Page = { shards: { kind: string; replicas: { store: string }[] }[]; next: string | null }
-    for (let query = '?limit=1000'; ; ) {
+    for (let query = '?limit=1000'; ;) {
       const { shards, next } = await this.#call<Page>('GET', `/admin/shards${query}`)
       if (shards.some(({ kind, replicas }) => kind === 'data' && replicas.some(({ store }) => store === id)))
         return true

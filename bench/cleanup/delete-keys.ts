@@ -52,7 +52,7 @@ export async function deleteBenchmarkKeys(
         return []
       })
     await forEachConcurrently(ranges, RANGES_IN_FLIGHT, async ({ start, end }: KeyRange) => {
-      for (let from: string | undefined = start; from !== undefined; ) {
+      for (let from: string | undefined = start; from !== undefined;) {
         const keys = await listPage(from, end)
         await forEachConcurrently(keys, keysInFlight, cleanKey)
         onProgress(result)

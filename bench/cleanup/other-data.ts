@@ -10,7 +10,7 @@ import { type KeyStore, PAGE_KEYS, successor } from './key-store.ts'
 
 export async function hasOtherData(store: KeyStore): Promise<boolean> {
   const verified = new Set<string>()
-  for (let start = ''; ; ) {
+  for (let start = ''; ;) {
     const keys = await store.list(start, undefined, PAGE_KEYS)
     const rangeEnds = new Set<string>()
     for (const key of keys) {

@@ -199,7 +199,7 @@ async function untilServing(
     durationMs: RESUME_TIMEOUT_MS,
   }
   const limits = { timeoutMs: RESUME_TIMEOUT_MS, operationsMax: RESUME_OPERATIONS }
-  for (let reason = ''; ; ) {
+  for (let reason = ''; ;) {
     const target = running.target(access)
     assert(target !== undefined, 'a system lost one of its accesses')
     try {

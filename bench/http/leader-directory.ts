@@ -36,7 +36,7 @@ export class FlotillaLeaders implements LeaderDirectory {
     await firstAnswer(this.#endpoints, async (endpoint) => {
       const { stores } = (await this.#ask(endpoint, '/admin/stores')) as StoresResponse
       const ranges: Range[] = []
-      for (let path: string | undefined = '/admin/shards?limit=1000'; path !== undefined; ) {
+      for (let path: string | undefined = '/admin/shards?limit=1000'; path !== undefined;) {
         const page = (await this.#ask(endpoint, path)) as ShardsResponse
         for (const shard of page.shards) {
           if (shard.start === undefined) continue

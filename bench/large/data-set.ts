@@ -115,7 +115,7 @@ export class DataSet {
     query: string,
     visit: (page: Document) => void,
   ): Promise<void> {
-    for (let cursor = ''; ; ) {
+    for (let cursor = ''; ;) {
       const page = await this.workload.retried(() => this.#cluster.json<Document>(method, `/kv?${query}${cursor}`))
       visit(page)
       if (typeof page.next !== 'string') return

@@ -60,7 +60,7 @@ async function listAll<Field extends string, Row>(
   field: Field,
 ): Promise<Row[]> {
   const rows: Row[] = []
-  for (let query = ''; ; ) {
+  for (let query = ''; ;) {
     const page = await workload.retried(() =>
       cluster.json<Record<Field, Row[]> & { next: string | null }>('GET', path + query),
     )

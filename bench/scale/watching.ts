@@ -12,7 +12,7 @@ const SPREAD_MS_MAX = 600_000
 /** Waits for leader balancing to finish: no leader has changed for `stillMs`. */
 export async function leadersStay(running: Watched, stillMs: number, clock: Clock): Promise<void> {
   const untilMs = clock.nowMs() + SPREAD_MS_MAX
-  for (let before = -1; ; ) {
+  for (let before = -1; ;) {
     const changes = await sumOf(running, 'raft_leader_changes_total')
     if (changes === before) return
     if (clock.nowMs() > untilMs)

@@ -10,7 +10,7 @@ export function partitionPoint<Item, Bound>(
   isBefore: (item: Item, bound: Bound) => boolean,
 ): number {
   let low = 0
-  for (let high = items.length; low < high; ) {
+  for (let high = items.length; low < high;) {
     const middle = (low + high) >>> 1
     if (isBefore(items[middle] as Item, bound)) low = middle + 1
     else high = middle
@@ -21,7 +21,7 @@ export function partitionPoint<Item, Bound>(
 /** Returns the position of the first key that is not below `bound`, or the length if there is none. */
 export function lowerBound(keys: readonly string[], bound: string): number {
   let low = 0
-  for (let high = keys.length; low < high; ) {
+  for (let high = keys.length; low < high;) {
     const middle = (low + high) >>> 1
     if ((keys[middle] as string) < bound) low = middle + 1
     else high = middle
@@ -32,7 +32,7 @@ export function lowerBound(keys: readonly string[], bound: string): number {
 /** Returns the position of the last range that starts at or before `key`, or -1 if there is none. */
 export function lastStartingBy(ranges: readonly { readonly start: string }[], key: string): number {
   let low = 0
-  for (let high = ranges.length; low < high; ) {
+  for (let high = ranges.length; low < high;) {
     const middle = (low + high) >>> 1
     if ((ranges[middle] as { readonly start: string }).start <= key) low = middle + 1
     else high = middle

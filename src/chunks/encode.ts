@@ -53,7 +53,7 @@ export function ttlChecksumOf({ bytes }: Pick<EncodedChunk, 'bytes'>): number | 
 function membersOf(records: Uint8Array): Buffer {
   const series = new MemberSeries()
   const writer = new LineWriter(records)
-  for (const cursor = new RecordCursor(records); cursor.next(); ) {
+  for (const cursor = new RecordCursor(records); cursor.next();) {
     writer.add(cursor)
     const { count, bytes } = writer
     if (count === MEMBER_LINES_MAX || bytes >= MEMBER_BYTES || cursor.isAtEnd) series.add(writer.take(), count)
@@ -65,7 +65,7 @@ function membersOf(records: Uint8Array): Buffer {
 export function linesOfRecords(records: Uint8Array): string[] {
   const lines: string[] = []
   const writer = new LineWriter(records)
-  for (const cursor = new RecordCursor(records); cursor.next(); ) {
+  for (const cursor = new RecordCursor(records); cursor.next();) {
     writer.add(cursor)
     const line = writer.take()
     lines.push(line.toString('utf8', 0, line.length - 1))

@@ -102,7 +102,7 @@ export class LineWriter {
     const lineWords = this.#lineWords
     let isValidated = false
     let to = this.bytes
-    for (let from = start; from < end; ) {
+    for (let from = start; from < end;) {
       for (; from + 4 <= end; from += 4, to += 4) {
         const word = recordWords.getInt32(from, true)
         if (!isPlainAscii(word)) break

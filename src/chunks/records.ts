@@ -142,7 +142,7 @@ export class RecordCursor {
  */
 export function checksumOfRecords(records: Uint8Array, kind: 'permanent' | 'expiring' = 'permanent'): number {
   let sum = 0
-  for (const cursor = new RecordCursor(records); cursor.next(); )
+  for (const cursor = new RecordCursor(records); cursor.next();)
     if ((cursor.expiresIn === undefined) === (kind === 'permanent')) sum = addChecksums(sum, U32 + cursor.crc)
   return sum
 }

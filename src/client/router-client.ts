@@ -151,7 +151,7 @@ class RouterBackend implements Backend {
   count({ start, end }: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<number> {
     const { consistency } = call
     const countPages = async (options: WriteCallOptions): Promise<number> => {
-      for (let total = 0, from = start; ; ) {
+      for (let total = 0, from = start; ;) {
         const { count, next } = await this.#router.count({ start: from, end, consistency }, options)
         total += count
         if (next === undefined) return total

@@ -207,7 +207,7 @@ export class Executor {
     this.#isDraining = true
     this.#coordinator.dismissWaiters()
     const isBusy = (): boolean => this.#queues.size > 0 || this.#coordinator.isRunning
-    for (const untilMs = clock.nowMs() + DRAIN_MS_MAX; isBusy() && clock.nowMs() < untilMs; )
+    for (const untilMs = clock.nowMs() + DRAIN_MS_MAX; isBusy() && clock.nowMs() < untilMs;)
       await sleep(clock, SWEEP_MS)
   }
 

@@ -50,7 +50,7 @@ export class TimedReader implements Reads {
   }
 
   async *scan(options: Parameters<Reads['scan']>[0] = {}): ReturnType<Reads['scan']> {
-    for (let range = options; range.limit !== 0; ) {
+    for (let range = options; range.limit !== 0;) {
       const { entries, isLast } = await this.#enqueue(() => this.#reads.page(range))
       yield* entries
       const last = entries.at(-1)?.key

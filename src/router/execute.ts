@@ -48,7 +48,7 @@ export class Execution {
     const pause = async (): Promise<void> => {
       if (!(await backoffs.pause(RETRY_MS))) throw new FlotillaError(this.#retry?.lost ?? channel.closedError)
     }
-    for (let isMapFresh = false; ; ) {
+    for (let isMapFresh = false; ;) {
       const outcome = await this.#search()
       if (outcome.kind === 'result') return outcome.json
       if (outcome.kind === 'failure') throw new FlotillaError(errorOf(outcome))

@@ -17,7 +17,7 @@ export async function raiseRevisions(
 ): Promise<void> {
   const deadlineMs = deadlineOf(context, options)
   await context.refresher.whenKnown(options.timeoutMs)
-  for (let from: Key | undefined = span.start; from !== undefined && (span.end === undefined || from < span.end); ) {
+  for (let from: Key | undefined = span.start; from !== undefined && (span.end === undefined || from < span.end);) {
     const start: Key = from
     const { shard } = await route(
       context,

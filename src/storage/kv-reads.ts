@@ -27,7 +27,7 @@ export async function* readPages(
 
 async function readAhead(iterator: EngineIterator, position: ScanPosition): Promise<EngineEntry[][]> {
   const pages: EngineEntry[][] = []
-  for (let bytes = 0; bytes < READ_AHEAD_BYTES && pages.length < READ_AHEAD_PAGES; ) {
+  for (let bytes = 0; bytes < READ_AHEAD_BYTES && pages.length < READ_AHEAD_PAGES;) {
     const page = await iterator.next(PAGE_ITEMS)
     position.advance(page)
     if (page.length === 0) return pages

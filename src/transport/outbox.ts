@@ -175,7 +175,7 @@ export function filterFrame(frame: OutgoingFrame, keep: KeepMessage): number {
   const { values } = frame
   const bytesBefore = frame.bytes
   let target = HEADER_VALUES
-  for (let at = HEADER_VALUES; at < values.length; ) {
+  for (let at = HEADER_VALUES; at < values.length;) {
     const kind = values[at] as number
     const length = entryValues(kind)
     const isFragment = kind === FRAGMENT_FIRST || kind === FRAGMENT_NEXT

@@ -34,7 +34,7 @@ function startBackup(router: Router): RunningBackup {
     await base.close()
     while (!isStopped) {
       const cut = await router.position(ALL, 'snapshot', {})
-      for (let previous = ''; position !== previous && position !== cut.position; ) {
+      for (let previous = ''; position !== previous && position !== cut.position;) {
         const page = await router.changes(ALL, position, cut.position, {})
         page.changes.forEach(apply)
         ;[previous, position] = [position, page.position]

@@ -39,7 +39,7 @@ function run({ seed, endsAtMs, only, shared }: FuzzWork): FuzzReport {
     findings.push(finding)
     failed.add(index)
   }
-  for (let isOver = false; !isOver; ) {
+  for (let isOver = false; !isOver;) {
     for (const { fuzzer, index } of fuzzers) {
       if (failed.has(index)) continue
       Atomics.store(head, 1, index)

@@ -53,7 +53,7 @@ function wholeSnapshot(): Uint8Array {
 function verifySnapshot(bytes: Uint8Array): boolean {
   const verifier = new SnapshotVerifier(7)
   const view = viewOf(bytes)
-  for (let at = 0; at + 2 <= bytes.length; ) {
+  for (let at = 0; at + 2 <= bytes.length;) {
     const length = view.getUint16(at)
     verifier.accept(bytes.subarray(at + 2, at + 2 + length))
     at += 2 + length

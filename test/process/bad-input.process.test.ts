@@ -268,7 +268,7 @@ test('binary keys and maximum sizes round-trip', async () => {
       }
     }
     const items: unknown[] = []
-    for (let cursor: string | null = ''; cursor !== null; ) {
+    for (let cursor: string | null = ''; cursor !== null;) {
       const page = (await cluster.json(
         's2',
         `/kv?limit=100${cursor === '' ? '' : `&cursor=${encodeURIComponent(cursor)}`}`,

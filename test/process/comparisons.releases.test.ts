@@ -62,7 +62,7 @@ async function deleteBehindTheLog(directory: string, key: string): Promise<void>
 
 async function differencesOf(cluster: ProcessCluster, id: string): Promise<unknown[]> {
   const found: unknown[] = []
-  for (let query: string | null = ''; query !== null; ) {
+  for (let query: string | null = ''; query !== null;) {
     const page = (await cluster.json('s3', `/admin/comparisons/${id}/differences${query}`)) as DifferencesDocument
     for (const { key, versions } of page.differences)
       found.push([key, ...versions.map(({ record }) => record && atob(record.value))])

@@ -79,7 +79,7 @@ if (folder === undefined) {
     for (const name of filesOf(join(folder, 'interaction'))) {
       for (const directive of parseDataFile(readFileSync(join(folder, 'interaction', name), 'utf8'))) {
         const lines = directive.expected.split('\n').map((line) => line.replace(/^dropped: /, ''))
-        for (let at = 0; at < lines.length; ) {
+        for (let at = 0; at < lines.length;) {
           const parsed = parseMessage(lines, at)
           if (parsed === undefined) {
             assert.ok(!/\w+->\w+ Msg/.test(lines[at] as string), `${name}:${directive.line}: unread: ${lines[at]}`)

@@ -58,7 +58,7 @@ const actions = {
 export const faulty = { name: 'faulty', apply: (tx, key, action) => actions[action](tx, key) }
 
 const hoard = (allocate) => {
-  for (const held = []; ; ) held.push(allocate())
+  for (const held = []; ;) held.push(allocate())
 }
 /** Bounded, so that a broken limit cannot exhaust the memory of the test's host. */
 const fillBuffers = () => Array.from({ length: 1_000 }, () => Buffer.alloc(1e6, 1)).length

@@ -20,7 +20,7 @@ export function messageRules(suite: Suite): void {
     assert.deepEqual(answers, [false, true, true, false, true, false])
     await b.close()
     // A broker may need a moment to see that a connection has ended.
-    for (let isTaken = true; isTaken; ) isTaken = (await a.isTaken('b')) ?? true
+    for (let isTaken = true; isTaken;) isTaken = (await a.isTaken('b')) ?? true
   })
 
   suite.test('say reaches every instance with the address, including the sender, outside any stream', async () => {

@@ -115,7 +115,7 @@ export async function* blocksAndGapsOf(
   bytes: Buffer,
   format: FileFormat,
 ): AsyncGenerator<readonly string[] | undefined> {
-  for (let offset = 0; offset < bytes.length; ) {
+  for (let offset = 0; offset < bytes.length;) {
     if (format === 'binary') {
       const { records, end } = await readBlock(bytes, offset)
       yield records && linesOfRecords(records)

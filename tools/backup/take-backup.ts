@@ -30,7 +30,7 @@ export async function takeBackup(session: Session, options: RunOptions): Promise
       session.context.stderr,
       'warning: --keep applies from the next backup, because this one adopts the folder\n',
     )
-  for (let removed = 0; ; ) {
+  for (let removed = 0; ;) {
     try {
       const taken = await writeAndPrune(session, { ...options, keep, resumeCommand })
       if (await folder.volume?.isNearlyFull(folder.location)) {

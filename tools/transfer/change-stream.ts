@@ -31,7 +31,7 @@ export class ChangeStream {
   /** Yields the changes of user keys after `from` and up to `to`, with the position after each page. */
   async *pages(from: string, to: string, keysOnly = false): AsyncGenerator<{ position: string; changes: Change[] }> {
     let stalled = 0
-    for (let at = from; !tokenReaches(this.#span, at, to); ) {
+    for (let at = from; !tokenReaches(this.#span, at, to);) {
       const body = await this.#post('/changes', { from: at, to, keysOnly })
       const end = body.indexOf('\n')
       const position = body.toString('latin1', 0, end)

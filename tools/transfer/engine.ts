@@ -321,7 +321,7 @@ export class Transfer {
   /** Reads the keys on both sides, and passes those that the engine may write to `visit`. */
   async #inBatches(keys: readonly Key[], visit: (states: readonly KeyState[]) => Promise<void>): Promise<void> {
     const { ownership, target } = this.#options
-    for (let index = 0; index < keys.length; ) {
+    for (let index = 0; index < keys.length;) {
       target.interrupted()
       const batch = keys.slice(index, index + this.#batchSize.keys)
       index += batch.length

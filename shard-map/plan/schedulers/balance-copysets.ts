@@ -61,7 +61,7 @@ export class CopysetBalance {
     const hasSources = this.#balance.sources(amount).length > 0
     const open = new Set(this.#targets.filter((set) => hasSources || withOutsidePeers(set).length > 0))
     let isActive = false
-    for (let failed = 0; open.size > 0 && failed < FAILED_SETS_MAX && planning.hasBudget(SCHEDULER); ) {
+    for (let failed = 0; open.size > 0 && failed < FAILED_SETS_MAX && planning.hasBudget(SCHEDULER);) {
       const set = [...open].reduce((best, each) => (fullness(each) < fullness(best) ? each : best))
       const plan = this.#planInto(set, this.#candidates(set, amount), amount)
       if (plan === undefined) failed++

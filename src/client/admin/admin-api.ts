@@ -41,7 +41,7 @@ export class AdminApi implements Admin {
 
   async shards(options?: RequestOptions): Promise<ShardStatus[]> {
     const all: ShardStatus[] = []
-    for (let path = 'shards'; ; ) {
+    for (let path = 'shards'; ;) {
       const { shards, next } = await this.#get<{ shards: ShardStatus[]; next: string | null }>(path, options)
       all.push(...shards)
       if (typeof next !== 'string') return all

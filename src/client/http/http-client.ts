@@ -321,7 +321,7 @@ export class HttpBackend implements Backend {
   }
 
   async *scan(range: ScanRange, call: CallContext, snapshot?: string): AsyncGenerator<EntryOf[]> {
-    for (let limit = range.limit, cursor: string | null = null; limit > 0; ) {
+    for (let limit = range.limit, cursor: string | null = null; limit > 0;) {
       if (this.#transport.closed.aborted) throw clientClosed()
       const page: PageRequest = { ...range, limit, snapshot, cursor }
       const { items, next, stalenessMs, attachment } = await this.#page<string | AttachedRange>(page, call, true)
@@ -433,7 +433,7 @@ export class HttpBackend implements Backend {
   async #sumPages(request: Request, field: 'count' | 'deleted', call: CallContext): Promise<number> {
     let total = 0
     try {
-      for (let cursor = ''; ; ) {
+      for (let cursor = ''; ;) {
         const { response } = await this.#send({ ...request, path: `${request.path}&partial=true${cursor}` }, call)
         total += numberOf(response, field, request.isWrite)
         const next = response.json?.next

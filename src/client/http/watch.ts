@@ -36,7 +36,7 @@ export async function* watchOverHttp(transport: HttpTransport, watch: HttpWatch)
   let lastEventId = watch.from
   let hasStarted = false
   const admissionDeadlineMs = webTimers.nowMs() + timeoutMs
-  for (let attempts = 1, backoffs = 0; ; ) {
+  for (let attempts = 1, backoffs = 0; ;) {
     let failure: unknown
     try {
       for await (const message of transport.events({ path, lastEventId, timeoutMs, signal, silenceMs: SILENCE_MS })) {

@@ -32,7 +32,7 @@ function* valuePieces(value: Uint8Array): Generator<string> {
   const bytes = Buffer.from(value.buffer, value.byteOffset, value.length)
   const encoding = isUtf8(bytes) ? 'utf8' : 'base64'
   yield '"'
-  for (let start = 0; start < bytes.length; ) {
+  for (let start = 0; start < bytes.length;) {
     let end = start + SLICE_BYTES
     // A slice of text must not end before a continuation byte.
     if (encoding === 'utf8') while (((bytes[end] ?? 0) & 0xc0) === 0x80) end++

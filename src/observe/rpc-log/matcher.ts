@@ -127,7 +127,7 @@ export class Matcher {
   #expire(queue: CallQueue, nowMs: number): void {
     const calls = this.#calls
     let before = NO_SLOT
-    for (let at = queue.first; at !== NO_SLOT; ) {
+    for (let at = queue.first; at !== NO_SLOT;) {
       const next = calls.after(at)
       const limitMs = calls.kind(at) === RPC_KIND.InstallSnapshot ? SNAPSHOT_NO_ANSWER_AFTER_MS : NO_ANSWER_AFTER_MS
       if (nowMs - calls.sentMs(at) > limitMs) this.#lost(queue, at, before)

@@ -265,7 +265,7 @@ export async function buildIndex(
     const isValid = typeof after === 'string' && typeof done === 'number'
     return { ...(isValid ? { after, done } : { after: undefined, done: 0 }), revision: entry?.revision ?? 0 }
   }
-  for (let start = await retrying(catalog, options, read); ; ) {
+  for (let start = await retrying(catalog, options, read); ;) {
     const pass = new RecordPass(catalog, true, [index])
     let { after, done } = start
     let isBuilding = true
@@ -287,7 +287,7 @@ export async function buildIndex(
     if (!isBuilding) return undefined
     if (!pass.isComplete(index)) return buildFailed(layout.name, index, pass)
     if (isAtEnd) break
-    for (let previous = -1; previous !== start.revision; ) {
+    for (let previous = -1; previous !== start.revision;) {
       previous = start.revision
       await catalog.pause(FOLLOW_MS, options)
       start = await retrying(catalog, options, read)

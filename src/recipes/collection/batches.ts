@@ -114,7 +114,7 @@ export async function* readRecords(
   options: RequestOptions,
 ): AsyncIterable<readonly [id: string, record: EntryOf | undefined]> {
   const { client, layout } = catalog
-  for (let done = 0, count = READ_RECORDS_FIRST; done < ids.length; ) {
+  for (let done = 0, count = READ_RECORDS_FIRST; done < ids.length;) {
     const records = await retrying(catalog, options, (request) => {
       const read = async (id: string) => [id, await client.getEntry(layout.records + id, request())] as const
       const group = ids.slice(done, done + count)

@@ -137,7 +137,7 @@ export async function dropIndex(catalog: Catalog, name: string, options: Request
   }
   await retrying(catalog, options, (request) => catalog.drop(name, request, onFound))
   const prefix = `${layout.entries}${name}/`
-  for (let start: string | undefined = prefix; start !== undefined; ) {
+  for (let start: string | undefined = prefix; start !== undefined;) {
     const range = { prefix, start }
     start = await retrying(catalog, options, async (request): Promise<string | undefined> => {
       let key: string | undefined

@@ -113,7 +113,7 @@ export function find<Value>(
     const key = catalog.layout.prefixOf(index) + fixed
     // The key may exceed the key limit, in which case no record has the value.
     const isPossible = catalog.layout.fits(key)
-    for (let previous: string | undefined; ; ) {
+    for (let previous: string | undefined; ;) {
       const [value] = isPossible ? await source.getMany([key]) : []
       const id = value && catalog.layout.idIn(value)
       if (id !== undefined && id === previous) return undefined
@@ -171,7 +171,7 @@ async function readMatches(
   const matches: Match[] = []
   let bounds: Parameters<Source['scan']>[0] = boundsOf(layout.prefixOf(index), range)
   let aheadMax = reader.isTransaction ? SMALL_ROUND_ENTRIES : ROUND_ENTRIES_MAX
-  for (let seen = 0; ; ) {
+  for (let seen = 0; ;) {
     const needed = Math.min(ROUND_ENTRIES_MAX, wanted - matches.length)
     // The rounds double in size while they find only stale entries, so the last one reads more records than it needs.
     const limit = Math.max(needed, Math.min(aheadMax, seen - matches.length))

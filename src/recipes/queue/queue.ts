@@ -138,7 +138,7 @@ export class Queue {
     const { state, ...request } = options
     // JSON would omit some other types, which would select all jobs.
     if (state !== undefined && typeof state !== 'string') throw invalidArgument('state must be a string')
-    for (let total = 0, cursor: string | undefined; ; ) {
+    for (let total = 0, cursor: string | undefined; ;) {
       const { count, next } = await this.#link.call('queues/purge', { state, cursor }, request)
       total += count
       if (next === null) return total

@@ -95,7 +95,7 @@ export class DiskFiles implements FileSystem {
     fs.rmSync(this.#absolute(name), { force: true })
     const fd = fs.openSync(this.#absolute(name), 'wx')
     try {
-      for (let done = 0; done < bytes.length; ) done += fs.writeSync(fd, bytes, done, bytes.length - done, done)
+      for (let done = 0; done < bytes.length;) done += fs.writeSync(fd, bytes, done, bytes.length - done, done)
       fs.fsyncSync(fd)
     } finally {
       fs.closeSync(fd)

@@ -35,7 +35,7 @@ export async function readUntilCorrupt(
   for (const items of PAGE_ITEMS) {
     const iterator = kv.iterate(position.remaining, options)
     try {
-      for (let records = 0; ; ) {
+      for (let records = 0; ;) {
         const page = await iterator.next(items).catch(ignoreCorruption)
         if (page === undefined) break
         if (page.length === 0 || records >= recordsMax) return undefined

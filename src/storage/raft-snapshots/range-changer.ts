@@ -77,7 +77,7 @@ export async function installRange(
   const parsers = { records: new RecordParser(), side: new RecordParser() }
   let records = 0
   try {
-    for (let offset = 0; offset < file.size; ) {
+    for (let offset = 0; offset < file.size;) {
       const bytes = await readChunk(file, offset)
       offset += bytes.length
       const chunk = verifier.accept(bytes)

@@ -144,7 +144,7 @@ class Sampler {
   async #readWindow(range: KeyRange, reverse: boolean): Promise<Window | undefined> {
     let keys = 0
     let bytes = 0
-    for (let rest = range; ; ) {
+    for (let rest = range; ;) {
       this.#signal?.throwIfAborted()
       const { items, more } = await this.#data.scan({ ...rest, ...PAGE, reverse })
       let edge = ''

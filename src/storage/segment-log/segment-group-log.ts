@@ -136,7 +136,7 @@ export class SegmentGroupLog implements GroupLog, CachedLog {
     let run = -1
     const cachedFirst = this.#cachedFirst()
     let index = low
-    for (; index < high && index < cachedFirst; ) {
+    for (; index < high && index < cachedFirst;) {
       run = run < 0 ? this.#runs.find(index) : run + 1
       const at = this.#runs.at(run)
       const stored = this.#host.readRun(this.group, at.segment, at.offset, at.recordBytes)
@@ -176,7 +176,7 @@ export class SegmentGroupLog implements GroupLog, CachedLog {
     checkAppend(this.group, this.firstIndex(), this.#last, entries)
     if (first.index <= this.#last) this.#cutFrom(first.index)
     const before = this.#bytes
-    for (let from = 0; from < entries.length; ) from = this.#appendRun(entries, from, hardState)
+    for (let from = 0; from < entries.length;) from = this.#appendRun(entries, from, hardState)
     this.#host.cached(this, this.#last, entries.length, this.#bytes - before)
   }
 

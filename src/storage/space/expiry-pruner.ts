@@ -110,7 +110,7 @@ export class ExpiryPruner {
     this.#seen = 0
     this.#skipped = 0
     let stale = 0
-    for (let { start } = EXPIRY_INDEX; !this.#stopped; ) {
+    for (let { start } = EXPIRY_INDEX; !this.#stopped;) {
       const iterator = kv.iterate(engineRange({ start, end: EXPIRY_INDEX.end }), PAGE)
       const page = (await firstPage(iterator, PAGE_ENTRIES)).map(([key]) => dataKeyOf(key))
       if (page.length === 0) break
@@ -128,7 +128,7 @@ export class ExpiryPruner {
   /** Returns the number of stale entries. */
   async #prune(entries: readonly DataKey[]): Promise<number> {
     let stale = 0
-    for (let next = 0; next < entries.length && !this.#stopped; ) {
+    for (let next = 0; next < entries.length && !this.#stopped;) {
       if ((await this.#options.lacksRoom()) && !this.#isHurried) {
         await this.#sleep(ROOM_POLL_MS)
         continue

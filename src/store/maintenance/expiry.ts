@@ -196,7 +196,7 @@ export class Expiry implements StoreService {
     const waves: Entry[][] = []
     let capacity = 0
     for (const [replica, due] of this.#byLeader(rows)) {
-      for (let from = 0; from < due.length; ) {
+      for (let from = 0; from < due.length;) {
         if (capacity === 0) {
           waves.push([])
           capacity = WAVE_KEYS

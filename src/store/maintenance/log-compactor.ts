@@ -279,7 +279,7 @@ function indexBytes({ log: { log } }: Replica): number {
 /** Returns the last index, up to `indexMax`, of the oldest entries that fit in `bytes`. Throws if the log is corrupt. */
 function prefixEnd({ log }: Replica, bytes: number, indexMax: number): number {
   let index = log.firstIndex() - 1
-  for (let left = bytes; left > 0 && index < indexMax; ) {
+  for (let left = bytes; left > 0 && index < indexMax;) {
     const entries = log.entries(index + 1, indexMax + 1, Math.min(left, READ_BYTES_MAX))
     if (typeof entries === 'string') break
     for (const { data } of entries) {

@@ -90,7 +90,7 @@ export class CommandInputFetcher {
       fetched.set(key, new Uint8Array(record.subarray(0, RECORD_HEAD_BYTES)))
       truncated.set(key, record.length)
     }
-    for (let from = 0; from < all.length; ) {
+    for (let from = 0; from < all.length;) {
       if (heldBytes > SHARED_BYTES_MAX && !this.#tryExclusive(job)) return 'wait'
       const slice = all.slice(from, from + this.#reads.windowKeys)
       if (!(await this.#read(job, slice, keep))) return 'done'

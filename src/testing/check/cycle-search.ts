@@ -147,7 +147,7 @@ class CycleSearch {
 
   #pathTo(end: number, start: number): readonly CycleStep[] {
     const path: CycleStep[] = []
-    for (let at = end; at !== start; ) {
+    for (let at = end; at !== start;) {
       const step = this.#reached.get(at) as CycleStep
       path.unshift(step)
       at = step.from

@@ -74,7 +74,7 @@ export async function readChunks(snapshot: Snapshot, left: () => CallOptions): P
 }
 
 async function* chunksOf(snapshot: Snapshot, encoding: ChunkEncoding, left: () => CallOptions) {
-  for (let start: Key | undefined = snapshot.start; start !== undefined; ) {
+  for (let start: Key | undefined = snapshot.start; start !== undefined;) {
     const chunk = await snapshot.chunk({ start, end: snapshot.end, encoding, isPaced: true }, left())
     yield chunk
     start = chunk.next

@@ -84,7 +84,7 @@ async function storedJobs(router: Router): Promise<Map<string, string>> {
     itemsMax: 1000,
     consistency: 'linearizable',
   } as const
-  for (let start: string | undefined = LAYOUT.items; start !== undefined; ) {
+  for (let start: string | undefined = LAYOUT.items; start !== undefined;) {
     const page = await router.scan({ ...query, start }, CALL)
     // The final writes to each shard add keys with `+last`.
     for (const { key, value } of page.items)

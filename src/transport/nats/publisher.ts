@@ -86,7 +86,7 @@ class NatsPublisher implements Publisher {
     }
     // A failure leaves no lookup behind, so that the retry sees changed streams and permissions.
     this.#lookups.delete(destination)
-    for (let index = 0; index < messages.length; ) {
+    for (let index = 0; index < messages.length;) {
       const mayHaveStream = destination.hasStream || (lookup.filters === undefined && this.#hasJetStream)
       const window = mayHaveStream ? distinctSubjects(messages, index) : messages.slice(index)
       await this.#deliverWindow(destination, window, lookup.filters, mayHaveStream)

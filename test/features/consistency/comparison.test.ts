@@ -36,7 +36,7 @@ async function narrow(cluster: TestCluster, { checkpoint, replicas }: Comparison
     return page
   }
   const stores = replicas.map(({ store }) => store)
-  for (let from: string | undefined = ''; from !== undefined; ) {
+  for (let from: string | undefined = ''; from !== undefined;) {
     const page = await differencesInPage(stores, from, read, { start, end })
     found.differences.push(...page.differences)
     from = page.next

@@ -20,7 +20,7 @@ function fill(store: DataStore, prefix: string, from: number, to: number, random
 
 async function usageOf(store: DataStore, shardEnds: readonly string[]) {
   const sums = new Map<string, { keys: number; bytes: number; isEstimate: boolean }>()
-  for (let next: string | undefined = ''; next !== undefined; ) {
+  for (let next: string | undefined = ''; next !== undefined;) {
     const start: string = next
     const page = await measureUsage(
       store,

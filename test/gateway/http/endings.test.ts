@@ -50,7 +50,7 @@ test('close takes no new connections, serves what comes on the open ones, and cl
   const sentAway = /\r\nConnection: close\r\n/
   const closed = h.gateway.close()
   // The gateway accepts its backlog before it stops listening.
-  for (let answer = ''; !sentAway.test(answer); ) answer = await send(probe, request)
+  for (let answer = ''; !sentAway.test(answer);) answer = await send(probe, request)
   for (const served of await Promise.all([send(kept, 'P/1.1\r\nHost: x\r\n\r\n'), send(late, request)])) {
     assert.match(served, /^HTTP\/1\.1 200 /)
     assert.match(served, sentAway)

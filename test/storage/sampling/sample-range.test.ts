@@ -44,7 +44,7 @@ class Records {
 
   #countBelow(key: string): number {
     let low = 0
-    for (let high = this.count; low < high; ) {
+    for (let high = this.count; low < high;) {
       const middle = (low + high) >>> 1
       if (keyOf(middle) < key) low = middle + 1
       else high = middle

@@ -70,7 +70,7 @@ async function apply(store: DataStore, writes: readonly Write[]): Promise<void> 
 async function usageOf(store: DataStore, changedIndex: number, child: string) {
   const usage = { keys: 0, bytes: 0 }
   const prefix = child.replace(/[^/]+\/$/, '')
-  for (let start: string | undefined = SHARD.start; start !== undefined; ) {
+  for (let start: string | undefined = SHARD.start; start !== undefined;) {
     const page = await measureUsage(store, { shard: SHARD, changedIndex }, { prefix, start, end: SHARD.end })
     for (const row of page.prefixes.filter((each) => each.prefix === child)) {
       usage.keys += row.keys

@@ -312,7 +312,7 @@ test('a stuck transaction costs those of other shards one drain, and snapshots r
     }
     await write(cluster.router, 0, 1).catch(() => {})
     const taking = assert.rejects(cluster.router.snapshot(ALL, { timeoutMs: 3_000 }), /has unfinished transactions/)
-    for (const untilMs = performance.now() + 3_000; performance.now() < untilMs; )
+    for (const untilMs = performance.now() + 3_000; performance.now() < untilMs;)
       await putAll(cluster.router, ['b', 'l'], 0, { timeoutMs: 1_000 })
     await taking
     assert.equal(drains, 1)

@@ -98,7 +98,7 @@ export function settle(
   judge: (operator: PlannedOperator) => void = () => {},
 ): readonly PlannedOperator[] {
   const all: PlannedOperator[] = []
-  for (let quiet = 0; quiet < 8; ) {
+  for (let quiet = 0; quiet < 8;) {
     assert.ok(
       model.round < roundsMax,
       `planning does not converge: ${all

@@ -61,7 +61,7 @@ export class VirtualClock implements Clock {
 
   /** Advances time from timer to timer until `isDone`. Throws if that takes it beyond `limitMs`. */
   runUntil(isDone: () => boolean, limitMs: number): void {
-    for (this.settle(); !isDone(); ) {
+    for (this.settle(); !isDone();) {
       const dueMs = this.#timers.reduce((first, timer) => Math.min(first, timer.dueMs), Number.POSITIVE_INFINITY)
       if (this.#timers.length === 0 || dueMs > limitMs) throw new Error(`not done at ${this.#nowMs} ms`)
       this.advance(Math.max(0, dueMs - this.#nowMs))

@@ -79,7 +79,7 @@ async function deleteEach(world: World, keys: readonly string[]): Promise<void> 
 }
 
 async function deleteRange(world: World, end: string | undefined): Promise<void> {
-  for (let next: string | undefined = '0'; next !== undefined; ) {
+  for (let next: string | undefined = '0'; next !== undefined;) {
     const start: string = next
     next = (await send(world, 'delete a range', (router) => router.deleteRange(start, end, OPTIONS)))?.next
   }

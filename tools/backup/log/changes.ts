@@ -69,7 +69,7 @@ export class ChangePacker {
 
 /** Yields the changes of each block. Their values share the block's memory. Rejects with CorruptBackup. */
 export async function* changesIn(blocks: Buffer): AsyncGenerator<Change[]> {
-  for (let offset = 0; offset < blocks.length; ) {
+  for (let offset = 0; offset < blocks.length;) {
     const { records, end } = await readBlock(blocks, offset)
     const changes = records && unpack(records)
     if (changes === undefined) throw new CorruptBackup('a block of changes is corrupt')
@@ -80,7 +80,7 @@ export async function* changesIn(blocks: Buffer): AsyncGenerator<Change[]> {
 
 function unpack(packed: Buffer): Change[] | undefined {
   const changes: Change[] = []
-  for (let at = 0; at < packed.length; ) {
+  for (let at = 0; at < packed.length;) {
     if (at + HEAD_BYTES > packed.length) return undefined
     const kind = KINDS[packed.readUInt8(at)]
     const valueAt = at + HEAD_BYTES + packed.readUInt16BE(at + 7)

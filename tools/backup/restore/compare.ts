@@ -60,6 +60,6 @@ export function isEquallyPermanent(before: BackupRecord, after: EntryDocument): 
 
 export async function* recordsIn(partitions: readonly Partition[]): AsyncGenerator<BackupRecord, undefined> {
   for await (const records of chunksOf(partitions))
-    for (const cursor = new RecordCursor(records); cursor.next(); )
+    for (const cursor = new RecordCursor(records); cursor.next();)
       yield { key: cursor.key, value: cursor.value, expiresIn: cursor.expiresIn }
 }

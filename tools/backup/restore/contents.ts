@@ -66,7 +66,7 @@ export async function* replay(
     return records
   }
   for await (const records of chunksOf(base)) {
-    for (const cursor = new RecordCursor(records); cursor.next(); ) {
+    for (const cursor = new RecordCursor(records); cursor.next();) {
       const { key, value, expiresIn } = cursor
       const expiresAtMs = expiresIn === undefined ? undefined : baseMs + expiresIn * 1000
       let state: Change = { kind: 'put', key, value, expiresAtMs }

@@ -16,7 +16,7 @@ export function withoutJobs(records: Buffer): { readonly data: Buffer; readonly 
   if (!records.includes(ITEMS) && !records.includes(SCHEDULED)) return { data: records, jobs: 0 }
   const packer = new RecordPacker(records.length)
   let jobs = 0
-  for (const cursor = new RecordCursor(records); cursor.next(); ) {
+  for (const cursor = new RecordCursor(records); cursor.next();) {
     const { key } = cursor
     if (JOB_KEY.test(key)) jobs++
     else packer.add(key, cursor.value, 0, cursor.expiresIn)
@@ -29,7 +29,7 @@ export async function* jobsIn(partitions: readonly Partition[], done: number): A
   let packer = new RecordPacker()
   let position = 0
   for await (const records of chunksOf(partitions)) {
-    for (const cursor = new RecordCursor(records); cursor.next(); ) {
+    for (const cursor = new RecordCursor(records); cursor.next();) {
       const { key } = cursor
       if (!JOB_KEY.test(key) || position++ < done) continue
       packer.add(key, cursor.value, 0, cursor.expiresIn)

@@ -37,7 +37,7 @@ export async function* chunksOf(partitions: readonly Partition[]): AsyncGenerato
 async function* joinBlocks(file: Buffer): AsyncGenerator<Buffer> {
   let parts: Buffer[] = []
   let bytes = 0
-  for (let offset = 0; offset < file.length; ) {
+  for (let offset = 0; offset < file.length;) {
     const { records, end } = await readBlock(file, offset)
     offset = end
     if (records === undefined) continue
@@ -87,7 +87,7 @@ export function extentOf(records: Buffer): {
 export function without(records: Buffer, keys: ReadonlySet<Key>): Buffer {
   if (keys.size === 0) return records
   const packer = new RecordPacker(records.length)
-  for (const cursor = new RecordCursor(records); cursor.next(); )
+  for (const cursor = new RecordCursor(records); cursor.next();)
     if (!keys.has(cursor.key)) packer.add(cursor.key, cursor.value, 0, cursor.expiresIn)
   return packer.finish()
 }

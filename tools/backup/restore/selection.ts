@@ -48,7 +48,7 @@ export class Selection {
     if (this.isEverything) return yield* chunks
     let packer = new RecordPacker()
     for await (const records of chunks) {
-      for (const cursor = new RecordCursor(records); cursor.next(); ) {
+      for (const cursor = new RecordCursor(records); cursor.next();) {
         const { key } = cursor
         if (this.has(key)) packer.add(this.rename(key), cursor.value, 0, cursor.expiresIn)
         if (!packer.isFull) continue

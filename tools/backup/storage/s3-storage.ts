@@ -47,7 +47,7 @@ async function readPages<Listed extends Page>(
 ): Promise<string[] | undefined> {
   const keys = new Set<string>()
   const cursors = new Set<string>()
-  for (let cursor: string | undefined; ; ) {
+  for (let cursor: string | undefined; ;) {
     const page = await read(cursor)
     for (const key of keysOf(page)) keys.add(key)
     cursor = cursorOf(page)

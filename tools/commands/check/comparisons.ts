@@ -58,7 +58,7 @@ export class Comparisons {
     const bounds = Object.entries({ start: span?.start, end: span?.end }).flatMap(([name, key]) =>
       key ? [`${name}=${percentEncode(Buffer.from(key, 'latin1'))}`] : [],
     )
-    for (let parameters = bounds; ; ) {
+    for (let parameters = bounds; ;) {
       const query = parameters.length === 0 ? '' : `?${parameters.join('&')}`
       const page = await requestJson<DifferencesDocument>(this.#session, `${pathOf(comparison)}/differences${query}`)
       yield page.differences

@@ -53,7 +53,7 @@ export async function* scanCollections(
   /** The owned prefixes that the scan has not passed. A definition sorts before all keys that contain an id. */
   let owned: Key[] = []
   let start: Key | undefined = span.start
-  for (let limit = PAGE_KEYS_MIN; start !== undefined && (span.end === undefined || start < span.end); ) {
+  for (let limit = PAGE_KEYS_MIN; start !== undefined && (span.end === undefined || start < span.end);) {
     const keys = await readKeys(session, { start, end: span.end }, limit)
     for (const key of keys) {
       owned = owned.filter((each) => key < each || key.startsWith(each))

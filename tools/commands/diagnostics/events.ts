@@ -39,7 +39,7 @@ interface EventsResponse {
 async function listEvents(session: Session, filter: Filter, isAll: boolean) {
   const events: EventDocument[] = []
   const missing = new Map<string, MissingStoreDocument>()
-  for (let cursor: string | undefined; ; ) {
+  for (let cursor: string | undefined; ;) {
     const { text, warning } = await readPage(session, { ...filter, cursor }, isAll)
     const page = parseResponse<EventsResponse>(text)
     if (!isAll) return { document: page, text, warning }
@@ -55,7 +55,7 @@ async function listEvents(session: Session, filter: Filter, isAll: boolean) {
 async function listEventsAsCsv(session: Session, filter: Filter, isAll: boolean) {
   let csv = ''
   const missing = new Set<string>()
-  for (let cursor: string | undefined; ; ) {
+  for (let cursor: string | undefined; ;) {
     const { text, warning, headers } = await readPage(session, { ...filter, format: 'csv', cursor }, isAll)
     csv += cursor === undefined ? text : text.slice(text.indexOf('\n') + 1)
     for (const store of headers['flotilla-missing-stores']?.toString().split(', ') ?? []) missing.add(store)

@@ -66,7 +66,7 @@ async function show(session: Session, parent: Uint8Array, limit: number): Promis
 async function* rowsOf(session: Session, parent: Uint8Array): AsyncGenerator<Row> {
   let child: Row | undefined
   let others: Row | undefined
-  for (let cursor = ''; ; ) {
+  for (let cursor = ''; ;) {
     const { document } = await session.getJson<UsageDocument>(`/usage?prefix=${percentEncode(parent)}${cursor}`)
     for (const row of document.prefixes) {
       if (isParent(row, parent)) others = plus(row, others)

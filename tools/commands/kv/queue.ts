@@ -75,7 +75,7 @@ async function show(session: Session, queue: string): Promise<void> {
 async function listDead(session: Session, queue: string, flags: { limit: string }): Promise<void> {
   if (!/^[1-9]\d*$/.test(flags.limit)) throw new UsageError('--limit must be a positive integer')
   const jobs: Letter[] = []
-  for (let cursor: string | null | undefined; cursor !== null && jobs.length < Number(flags.limit); ) {
+  for (let cursor: string | null | undefined; cursor !== null && jobs.length < Number(flags.limit);) {
     const limit = Math.min(1000, Number(flags.limit) - jobs.length)
     const page: Results['queues/dead-letters'] = await send(session, 'queues/dead-letters', queue, { limit, cursor })
     jobs.push(...page.jobs)
@@ -147,7 +147,7 @@ function jobCount(counts: Results['queues/counts']): number {
 }
 
 async function sumPages(page: (cursor: string | undefined) => Promise<Results['queues/purge']>): Promise<number> {
-  for (let total = 0, cursor: string | undefined; ; ) {
+  for (let total = 0, cursor: string | undefined; ;) {
     const { count, next } = await page(cursor)
     total += count
     if (next === null) return total

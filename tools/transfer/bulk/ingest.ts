@@ -23,7 +23,7 @@ export async function ingestPuts(session: Session, puts: readonly Put[]): Promis
 
 export function putsOfRecords(records: Uint8Array): Put[] {
   const puts: Put[] = []
-  for (const cursor = new RecordCursor(records); cursor.next(); ) {
+  for (const cursor = new RecordCursor(records); cursor.next();) {
     const { key, value, ttlSeconds } = cursor
     puts.push({ kind: 'put', key, value, ttlSeconds, condition: { kind: 'none' } })
   }

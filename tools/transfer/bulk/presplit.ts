@@ -141,7 +141,7 @@ export async function splitAndScatter(
 /** Repeats `round` until it returns true. A round makes progress by adding to `done`. */
 async function repeat<Item>({ context }: Session, round: (done: Set<Item>) => Promise<boolean>): Promise<void> {
   const done = new Set<Item>()
-  for (let failures = 0; ; ) {
+  for (let failures = 0; ;) {
     const before = done.size
     try {
       if (await round(done)) return

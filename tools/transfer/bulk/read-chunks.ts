@@ -54,7 +54,7 @@ export interface RangeChecksums {
 export async function rangeChecksums(session: Session, range: SnapshotRange): Promise<RangeChecksums> {
   let checksum = 0
   let ttlChecksum = 0
-  for (let span: KeySpan | undefined = range.span; span !== undefined; ) {
+  for (let span: KeySpan | undefined = range.span; span !== undefined;) {
     const path = `/snapshots/${range.snapshot}/checksum?${boundsOf(span).join('&')}`
     const body = await read(session, range.client, path)
     const page = parseResponse<RangeChecksums & Pick<ChunkHeader, 'next'>>(body.toString('utf8'))

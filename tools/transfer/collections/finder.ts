@@ -128,7 +128,7 @@ async function withRecords(session: Session, names: readonly Key[]): Promise<Key
     .sort()
     .at(-1)
   const occupied: Key[] = []
-  for (let start = prefixes[0]; start !== undefined; ) {
+  for (let start = prefixes[0]; start !== undefined;) {
     const key = await firstKey(session, { start, end })
     if (key === undefined) break
     occupied.push(...names.filter((name) => key.startsWith(name + RECORDS)))

@@ -155,7 +155,7 @@ async function copyAndVerify(
   if (once !== true) {
     const end = Number.isFinite(quietMs) ? '' : '; when all writers have stopped or moved, press Ctrl-C'
     await write(context.stderr, `everything is copied, and changes are followed${end}\n`)
-    for (let activeMs = context.clock.nowMs(); !stop.isRequested && context.clock.nowMs() - activeMs < quietMs; ) {
+    for (let activeMs = context.clock.nowMs(); !stop.isRequested && context.clock.nowMs() - activeMs < quietMs;) {
       const { modified } = transfer
       const wasBusy = await transfer.step()
       if (transfer.modified > modified) activeMs = context.clock.nowMs()

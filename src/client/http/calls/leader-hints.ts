@@ -113,7 +113,7 @@ export class LeaderHints {
   /** The web client's only binary search. It is written out to keep `binary-search.ts` out of that bundle. */
   #firstEndingAfter(key: Key): number {
     let low = 0
-    for (let high = this.#ranges.length; low < high; ) {
+    for (let high = this.#ranges.length; low < high;) {
       const middle = (low + high) >>> 1
       const { end } = this.#ranges[middle] as Range
       if (end !== undefined && end <= key) low = middle + 1

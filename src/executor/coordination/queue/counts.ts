@@ -14,7 +14,7 @@ export async function countJobs(
   const wallMs = Math.floor(clock.wallMs())
   const count = async (from: Key, end = endOf(from)): Promise<number> => {
     let total = 0
-    for (let start: Key | undefined = from; start !== undefined; ) {
+    for (let start: Key | undefined = from; start !== undefined;) {
       const timeoutMs = deadlineMs - clock.nowMs()
       if (timeoutMs < 1)
         throw new FlotillaError(errorValue('TIMEOUT', 'the jobs could not be counted in time', { outcome: 'none' }))

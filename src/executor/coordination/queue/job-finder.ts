@@ -151,7 +151,7 @@ export class JobFinder {
   async #findUntaken(): Promise<Key[]> {
     const { draft, keys } = this.#jobs
     const untaken: Key[] = []
-    for (let start: Key | undefined = keys.items; start !== undefined && untaken.length < PAGE_ITEMS; ) {
+    for (let start: Key | undefined = keys.items; start !== undefined && untaken.length < PAGE_ITEMS;) {
       const page = await draft.list(start, this.#hints.head, LIMITS.scanPageItemsMax)
       const numbers = page.items.flatMap(({ key }) => (this.#seen.has(key) ? [] : (keys.numberOf(key) ?? [])))
       await draft.fetch(numbers.map((number) => keys.taken + number))

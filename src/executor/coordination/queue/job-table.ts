@@ -133,7 +133,7 @@ export class JobTable {
   async #highestFrom(number: number): Promise<number> {
     const { draft, keys } = this
     // Larger numbers would not be read back from the counter.
-    for (let end: Key | undefined = keys.items + padded(2 ** 52 - 2 ** 48); end !== undefined; ) {
+    for (let end: Key | undefined = keys.items + padded(2 ** 52 - 2 ** 48); end !== undefined;) {
       const page = await draft.list(keys.items + padded(number), end, 16, true)
       const highest = page.items.find(({ key }) => keys.numberOf(key) !== undefined)
       if (highest !== undefined) return Number(keys.numberOf(highest.key))

@@ -107,7 +107,7 @@ class QueueEvaluation implements Evaluation {
 
   async *grants(isRequired: boolean): AsyncIterable<StoredGrant> {
     const { draft, keys } = this.#jobs
-    for (let start = isRequired ? keys.taken : undefined; start !== undefined; ) {
+    for (let start = isRequired ? keys.taken : undefined; start !== undefined;) {
       const page = await draft.scan(start, endOf(keys.taken), LIMITS.scanPageItemsMax)
       for (const { key } of page.items) {
         const lock = draft.peek(key)

@@ -99,7 +99,7 @@ export class Round {
   }
 
   async #collect(store: StoreId): Promise<void> {
-    for (let failures = 0; ; ) {
+    for (let failures = 0; ;) {
       const result = await this.#call(store, { what: 'poll' })
       if (result.what === 'pending') failures = 0
       else if (result.what === 'none' && result.reason === 'unreachable' && ++failures < POLL_FAILURES_MAX)

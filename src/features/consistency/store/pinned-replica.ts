@@ -52,7 +52,7 @@ export class PinnedReplica {
     const stateHash = hashOf(stateRows)
     const hash = new RowHash().add(stateRows)
     const totals = { keys: 0, bytes: 0, revision: state.revision }
-    for (let from: DataKey | undefined = ''; from !== undefined; ) {
+    for (let from: DataKey | undefined = ''; from !== undefined;) {
       const { rows, next }: Page = await this.#read(from)
       const bytesBefore = totals.bytes
       hash.add(rows)

@@ -67,7 +67,7 @@ async function fetchWithRetry(
 
 async function fetchInventory(channel: Channel, store: StoreId): Promise<StoreInventory | undefined> {
   const replicas: InventoryEntry[] = []
-  for (let after = 0; ; ) {
+  for (let after = 0; ;) {
     const reply = await query(
       channel,
       store,

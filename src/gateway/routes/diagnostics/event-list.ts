@@ -66,7 +66,7 @@ async function merge(
   const events: EventView[] = []
   let taken = 0
   const page = (truncated: boolean) => ({ events, lastRecord: records[taken - 1], truncated })
-  for (let refills = 0; ; ) {
+  for (let refills = 0; ;) {
     const drained = pagers.find(({ needsFetch }) => needsFetch)
     if (drained !== undefined) {
       if (refills++ === REFILLS_MAX) return page(true)

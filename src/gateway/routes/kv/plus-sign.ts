@@ -24,7 +24,7 @@ export function warnOfPlus(exchange: Exchange): Query | undefined {
 export async function rejectAmbiguousDelete(exchange: Exchange, start: Key, end: Key | undefined): Promise<void> {
   // The check must not reveal keys outside the token's prefixes.
   if (exchange.grant?.coversRange(start, end) === false) return
-  for (let next: Key | undefined = start; next !== undefined && (end === undefined || next < end); ) {
+  for (let next: Key | undefined = start; next !== undefined && (end === undefined || next < end);) {
     const page = await exchange.services.router.scan(
       { start: next, end, reverse: false, keysOnly: true, itemsMax: 1, consistency: 'linearizable' },
       { timeoutMs: exchange.remainingMs, signal: exchange.signal },

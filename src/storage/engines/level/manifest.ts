@@ -84,7 +84,7 @@ export class Manifest {
       throw damaged(`the file ${name} cannot be read`, error)
     })
     try {
-      for (let stepBytes = STEP_BYTES; ; ) {
+      for (let stepBytes = STEP_BYTES; ;) {
         const bytes = Buffer.allocUnsafeSlow(stepBytes)
         const { bytesRead } = await file.read(bytes, 0, stepBytes, this.#end).catch((error: unknown) => {
           throw engineError(error, `read the file ${name}`)

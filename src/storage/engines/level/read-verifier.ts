@@ -284,7 +284,7 @@ export class ReadVerifier {
 
   /** Gives up its queue after each step, so that the check of a long range does not hold up the others. */
   async #checkInSteps(table: LiveTable, { index, blocks: flags }: Verified, blocks: readonly number[]): Promise<void> {
-    for (let next = 0; next < blocks.length; ) {
+    for (let next = 0; next < blocks.length;) {
       const step: number[] = []
       for (let bytes = 0; next < blocks.length && bytes < URGENT_STEP_BYTES; next++) {
         const block = blocks[next] as number

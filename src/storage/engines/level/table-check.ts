@@ -146,7 +146,7 @@ class TableCheck {
   async #checkData(all: TableIndex): Promise<readonly Defect[]> {
     const { visit, select, stepBytes = STEP_BYTES } = this.#options
     const index = select?.(all) ?? all.entries()
-    for (let first = 0; first < index.length; ) {
+    for (let first = 0; first < index.length;) {
       const start = (index[first] as IndexEntry).handle.offset
       let end = start
       let next = first

@@ -78,7 +78,7 @@ export class TableIndex {
   /** The number of leading blocks whose keys are all below `key`. */
   blocksBelow(key: Uint8Array): number {
     let low = 0
-    for (let high = this.length; low < high; ) {
+    for (let high = this.length; low < high;) {
       const middle = (low + high) >>> 1
       if (this.isBelow(middle, key)) low = middle + 1
       else high = middle

@@ -28,7 +28,7 @@ export class WriteThrottle {
   async admit(bytes: number): Promise<void> {
     // A batch creates at most one table, however large it is.
     const stepMs = STEP_MS * Math.min(1, bytes / this.#memtableBytes)
-    for (let waitedMs = 0; ; ) {
+    for (let waitedMs = 0; ;) {
       const steps = Math.min(STEPS_MAX, this.#countTables() - TABLES_UNTHROTTLED)
       const delayMs = Math.min(POLL_MS, stepMs * steps - waitedMs)
       if (!(delayMs >= 1)) return

@@ -104,7 +104,7 @@ test('streams are chunked by byte length on a reusable connection, and unchunked
   const { head, body } = await ask(`GET /watch HTTP/1.1\r\nHost: a\r\n\r\n${last}`)
   assert.match(head, /^HTTP\/1\.1 200 [\s\S]*transfer-encoding: chunked\r\n/i)
   let [text, at] = ['', 0]
-  for (let bytes = -1; bytes !== 0; ) {
+  for (let bytes = -1; bytes !== 0;) {
     const start = body.indexOf('\r\n', at) + 2
     bytes = Number.parseInt(body.toString('latin1', at, start), 16)
     text += body.toString('utf8', start, start + bytes)

@@ -155,7 +155,7 @@ export class LifeCycle {
   /** Writes new keys through every running store, and traces where they are stored. */
   async #write(durationMs: number): Promise<void> {
     const site = this.#site
-    for (const untilMs = site.nowMs + durationMs; site.nowMs < untilMs; ) {
+    for (const untilMs = site.nowMs + durationMs; site.nowMs < untilMs;) {
       await Promise.all([site.sleep(Math.min(500, durationMs)), ...site.running.map((machine) => this.#put(machine))])
       for (const machine of site.machines)
         for (const key of keysOn(machine)) this.#lineage.link(machine.disk.incarnation, key)

@@ -43,7 +43,7 @@ test('replaying a log equals applying it in order, however often the sort spills
       }
       const found: unknown[] = []
       for await (const records of replay([base], sorted, { baseMs: 0, pointMs: 0 }))
-        for (const cursor = new RecordCursor(records); cursor.next(); )
+        for (const cursor = new RecordCursor(records); cursor.next();)
           found.push([cursor.key, [String(cursor.value), cursor.expiresIn]])
       await sorted.close()
       assert.deepEqual(

@@ -230,7 +230,7 @@ export function reshaping({ admin }: Client): Workload {
 
 /** Repeats the steps until `signal` aborts and one has succeeded, so that no write has an unknown outcome. */
 export async function repeat(workload: Workload, signal: AbortSignal, count: (outcome: string) => void): Promise<void> {
-  for (let lateFailures = 0; ; ) {
+  for (let lateFailures = 0; ;) {
     try {
       count((await workload.step()) === IDLE ? 'idle' : 'ok')
       await delay(workload.pauseMs, undefined, { signal }).catch(() => {})

@@ -86,7 +86,7 @@ export class UndoFile {
 
   /** Adds a version to each key. The blocks hold their current values, in the same order. One call at a time. */
   async append(overwrites: readonly Overwrite[], { stored, locations }: ValueBlocks): Promise<void> {
-    for (let written = 0; written < stored.length; ) written += (await this.#values.write(stored, written)).bytesWritten
+    for (let written = 0; written < stored.length;) written += (await this.#values.write(stored, written)).bytesWritten
     this.#size += stored.length
     const batch = this.#index.batch()
     for (const [i, { key, snapshot, versions }] of overwrites.entries())

@@ -126,7 +126,7 @@ export class UndoLog implements UndoSpace {
     for (let from = 0; from < keys.length && this.hasSnapshots; from += SLICE_KEYS) {
       if (from > 0) await yieldToLoop()
       const sorted = keys.slice(from, from + SLICE_KEYS).sort()
-      for (let next = 0; next < sorted.length; ) {
+      for (let next = 0; next < sorted.length;) {
         const part = sorted.slice(next, next + partKeys)
         next += part.length
         const ms = await this.#savePart(part)

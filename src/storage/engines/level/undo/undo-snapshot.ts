@@ -66,7 +66,7 @@ class UndoIterator implements EngineIterator {
   async next(itemsMax: number): Promise<EngineEntry[]> {
     const { preImages } = this.#sources
     await preImages.started
-    for (let items = itemsMax; this.#merged.length === 0; ) {
+    for (let items = itemsMax; this.#merged.length === 0;) {
       const live = this.#unmerged ?? (await this.#readLive(items))
       if (live === undefined) break
       // The extra item avoids a second request if every key has been overwritten.
