@@ -16,7 +16,7 @@ jobs:
     timeout-minutes: ${{ inputs.command && 180 || 45 }}
     # The scripts install Debian packages, and the disk and network faults require privileges.
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v4

@@ -22,7 +22,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       - run: sudo apt-get update && sudo apt-get install -y nats-server
       - run: npm ci
       - run: npm run ${{ matrix.tool }} -- --minutes 30
@@ -37,7 +37,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
-          node-version: 22
+          node-version: 26
       - run: sudo apt-get update && sudo apt-get install -y nats-server
       - run: npm ci
       - run: npm run soak -- --soak ${{ matrix.engine }}

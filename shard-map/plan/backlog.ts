@@ -25,8 +25,7 @@ const NAMED_STORES_MAX = 5
 const MiB = 1 << 20
 
 export type BacklogSubject =
-  | { readonly kind: 'repair' | 'rebalance' }
-  | { readonly kind: 'decommission' | 'drain'; readonly store: StoreId }
+  { readonly kind: 'repair' | 'rebalance' } | { readonly kind: 'decommission' | 'drain'; readonly store: StoreId }
 
 export interface Backlog {
   /** Excludes running operators. A drain copies no replicas. */

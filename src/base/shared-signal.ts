@@ -1,7 +1,6 @@
 /**
  * Abort subscriptions with one listener per signal. Thousands of calls may share an application's signal, and Node adds
- * listeners in linear time and warns above ten. `AbortSignal.any` is avoided because Node 20 can garbage-collect its
- * sources while they are still needed.
+ * listeners in linear time and warns above ten.
  */
 import { Cancellation, type CancelSignal } from './cancellation.ts'
 

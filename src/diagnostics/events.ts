@@ -50,10 +50,7 @@ export function openProcessEvents(
   const parent = host?.events?.of(store)
   const bus = new EventBus({ store, clock: systemClock, outputs: [{ output, level }], parent })
   let history: EventHistory | undefined
-  let settle: () => void = () => {}
-  const started = new Promise<void>((resolve) => {
-    settle = resolve
-  })
+  const { promise: started, resolve: settle } = Promise.withResolvers<void>()
   const memory: EventOutput = {
     name: 'history',
     write: (events: readonly Event[]) =>

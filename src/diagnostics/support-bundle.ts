@@ -12,11 +12,11 @@ import type { Shard } from '../../shard-map/index.ts'
 import { type Clock, errorMessage } from '../base/index.ts'
 import { type Config, redactConfig } from '../config/index.ts'
 import type { EventsPort, MetricsPage } from '../gateway/index.ts'
-import { lazyPart, OPEN_FILES, VERSION } from '../system/index.ts'
+import { lazyPart, VERSION } from '../system/index.ts'
 import type { ObservedNode } from './read-metrics.ts'
 import { type TarFile, writeTar } from './tar.ts'
 
-const loadPrinter = /* @__PURE__ */ lazyPart('the YAML printer', () => import('../config/print.ts'), OPEN_FILES.store)
+const loadPrinter = /* @__PURE__ */ lazyPart('the YAML printer', () => import('../config/print.ts'))
 
 export interface BundleSources {
   /** A storeless gateway supplies only a router and its readiness. */

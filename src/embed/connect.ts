@@ -1,11 +1,11 @@
 import { type ClientTls, NodeWire } from '../client/http/node/index.ts'
 import { type Client, checkOptions, invalidArgument, openHttpClient, toGatewayUrls } from '../client/index.ts'
 import { readTextFile, withoutCredentials } from '../config/index.ts'
-import { lazyPart, OPEN_FILES } from '../system/index.ts'
+import { lazyPart } from '../system/index.ts'
 import type { ConnectOptions, ConnectTls } from './connect-options.ts'
 import { copyOptions } from './copy-options.ts'
 
-const loadNatsClient = /* @__PURE__ */ lazyPart('the NATS client', () => import('./connect-nats.ts'), OPEN_FILES.store)
+const loadNatsClient = /* @__PURE__ */ lazyPart('the NATS client', () => import('./connect-nats.ts'))
 
 /** The options that apply only to NATS. */
 const NATS_OPTIONS = {

@@ -2,7 +2,7 @@
 import path from 'node:path'
 import { DEFAULTS } from '../base/index.ts'
 import { checkOptions } from '../client/index.ts'
-import { lazyPart, OPEN_FILES } from '../system/index.ts'
+import { lazyPart } from '../system/index.ts'
 import {
   type Cluster,
   type CreateClusterOptions,
@@ -12,11 +12,7 @@ import {
   within,
 } from './in-process/options.ts'
 
-const loadCluster = /* @__PURE__ */ lazyPart(
-  'the cluster',
-  () => import('./in-process/in-process-cluster.ts'),
-  OPEN_FILES.store,
-)
+const loadCluster = /* @__PURE__ */ lazyPart('the cluster', () => import('./in-process/in-process-cluster.ts'))
 
 const STORES_MAX = 9
 const CLUSTER_OPTIONS = {

@@ -8,9 +8,9 @@ import { problemError, type SendAdmin } from '../client/index.ts'
 import type { RouterWithFeatures, startGateway } from '../features/index.ts'
 import type { Gateway, GatewayOptions } from '../gateway/index.ts'
 import { errorValue, FlotillaError } from '../protocol/index.ts'
-import { lazyPart, OPEN_FILES, systemClock, systemRandom, VERSION } from '../system/index.ts'
+import { lazyPart, systemClock, systemRandom, VERSION } from '../system/index.ts'
 
-const loadGateway = /* @__PURE__ */ lazyPart('the admin API', () => import('../features/routes.ts'), OPEN_FILES.gateway)
+const loadGateway = /* @__PURE__ */ lazyPart('the admin API', () => import('../features/routes.ts'))
 
 type StartGateway = typeof startGateway
 /** Describes the store in this process. */

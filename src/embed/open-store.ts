@@ -1,7 +1,7 @@
 /** The entry point for one unreplicated store inside an application. The store's code is loaded on first use. */
 import path from 'node:path'
 import { type Client, checkOptions } from '../client/index.ts'
-import { lazyPart, OPEN_FILES } from '../system/index.ts'
+import { lazyPart } from '../system/index.ts'
 import { copyOptions } from './copy-options.ts'
 import {
   copyStoreOptions,
@@ -12,16 +12,8 @@ import {
   within,
 } from './in-process/options.ts'
 
-const loadStore = /* @__PURE__ */ lazyPart(
-  'the store',
-  () => import('./in-process/standalone-store.ts'),
-  OPEN_FILES.store,
-)
-const loadStoreWithGateway = /* @__PURE__ */ lazyPart(
-  'the store',
-  () => import('./in-process/standalone-gateway.ts'),
-  OPEN_FILES.gateway,
-)
+const loadStore = /* @__PURE__ */ lazyPart('the store', () => import('./in-process/standalone-store.ts'))
+const loadStoreWithGateway = /* @__PURE__ */ lazyPart('the store', () => import('./in-process/standalone-gateway.ts'))
 
 /**
  * Opens or creates a store in a dedicated directory. Rejects with STORE_LOCKED if the directory is in use.

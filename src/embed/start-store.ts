@@ -1,15 +1,11 @@
 /** The entry point for one store of a cluster inside an application. The store's code is loaded on first use. */
 
 import { checkOptions, invalidArgument } from '../client/index.ts'
-import { lazyPart, OPEN_FILES } from '../system/index.ts'
+import { lazyPart } from '../system/index.ts'
 import { copyOptions } from './copy-options.ts'
 import type { EmbeddedStore, StartStoreOptions } from './networked/types.ts'
 
-const loadStore = /* @__PURE__ */ lazyPart(
-  'the store',
-  () => import('./networked/networked-store.ts'),
-  OPEN_FILES.gateway,
-)
+const loadStore = /* @__PURE__ */ lazyPart('the store', () => import('./networked/networked-store.ts'))
 
 /**
  * Starts a cluster member in this process, and resolves when it is ready, which requires a quorum of the cluster.

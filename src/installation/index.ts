@@ -2,4 +2,3 @@
 export { BUILD_ID } from './build-id.ts'
 export { refuseOtherBuild, requireOwnFiles, watchInstallation } from './installed-build.ts'
 export { lazily } from './lazy-import.ts'
-export { sourceLoader } from './source-loader.ts'

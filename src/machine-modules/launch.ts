@@ -3,7 +3,7 @@ import type { ChildProcess } from 'node:child_process'
 import { accessSync, constants, existsSync } from 'node:fs'
 import { parse, resolve } from 'node:path'
 import { invalidArgument } from '../client/index.ts'
-import { BUILD_ID, requireOwnFiles, sourceLoader } from '../installation/index.ts'
+import { BUILD_ID, requireOwnFiles } from '../installation/index.ts'
 import type { ProcessData } from './messages.ts'
 
 const HEAP_MIB_MIN = 128
@@ -29,7 +29,6 @@ export function createLauncher(modules: readonly string[], heapBytes: number, in
   const NODE_OPTIONS = (inheritsPreloads ? options : selectFlags(options, PROCESS_FLAG)).join(' ')
   const env = { ...process.env, NODE_OPTIONS }
   const execArgv = [
-    ...sourceLoader(entry.pathname),
     ...selectFlags(process.execArgv, PROCESS_FLAG),
     ...(inheritsPreloads ? selectFlags(process.execArgv, LOADER_FLAG) : []),
     `--max-old-space-size=${heapMib}`,

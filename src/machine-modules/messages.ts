@@ -14,8 +14,7 @@ export interface ThreadData extends ProcessData {
 }
 
 export type Read =
-  | { readonly keys: Parameters<GroupReads['get']>[0] }
-  | { readonly range: Parameters<GroupReads['page']>[0] }
+  { readonly keys: Parameters<GroupReads['get']>[0] } | { readonly range: Parameters<GroupReads['page']>[0] }
 
 export type ToProcess =
   | { readonly kind: 'evaluate'; readonly group: number; readonly task: GroupTask }

@@ -82,7 +82,7 @@ import {
   wasEverWritten,
 } from '../storage/index.ts'
 import { RouterPort, StandaloneRouterPort, Store } from '../store/index.ts'
-import { VERSION } from '../system/index.ts'
+import { requireSupportedNode, VERSION } from '../system/index.ts'
 import { LateTransport, type Transport, type TransportOptions } from '../transport/index.ts'
 import { Closers } from './closers.ts'
 import { followClusterCompression, foundingSettings } from './cluster-compression.ts'
@@ -136,6 +136,7 @@ interface Identity {
 }
 
 export async function openNode(options: NodeOptions & StorageOptions): Promise<Node> {
+  requireSupportedNode()
   const shared = options.shared && (await checkReleases(options, options.shared))
   const storage = await openStorage(options).catch(async (error: unknown) => {
     if (shared !== options.shared) await (await shared?.openProbeTransport())?.close()

@@ -19,11 +19,7 @@ const KINDS = ['add-voter', 'add-learner', 'remove', 'update'] as const
 const OPERATIONS_MAX = 1024
 
 export type MembershipChangeMalformed =
-  | 'truncated'
-  | 'unknown-transition'
-  | 'unknown-operation'
-  | 'too-many-operations'
-  | 'number-out-of-range'
+  'truncated' | 'unknown-transition' | 'unknown-operation' | 'too-many-operations' | 'number-out-of-range'
 
 export type DecodedMembershipChange =
   | { readonly ok: true; readonly value: MembershipChange }

@@ -136,8 +136,7 @@ export interface WriteResponse {
 }
 
 export type BatchItemResponse =
-  | { readonly ok: true; readonly result: KvOperationResult }
-  | { readonly ok: false; readonly error: ErrorValue }
+  { readonly ok: true; readonly result: KvOperationResult } | { readonly ok: false; readonly error: ErrorValue }
 
 /** A read set to validate and writes to apply atomically. */
 export type CommitRequest = KvTransaction

@@ -61,13 +61,7 @@ export interface LogStoreStats {
 }
 
 export type LogStoreErrorCode =
-  | 'IO_ERROR'
-  | 'DISK_FULL'
-  | 'STORE_LOCKED'
-  | 'STORE_MISMATCH'
-  | 'UNSUPPORTED_VERSION'
-  | 'DAMAGED'
-  | 'CLOSED'
+  'IO_ERROR' | 'DISK_FULL' | 'STORE_LOCKED' | 'STORE_MISMATCH' | 'UNSUPPORTED_VERSION' | 'DAMAGED' | 'CLOSED'
 
 /**
  * DAMAGED comes from a read with a checksum mismatch, and stops only that replica. IO_ERROR or DISK_FULL from `sync` is

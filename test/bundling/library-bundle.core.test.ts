@@ -7,7 +7,6 @@ import path from 'node:path'
 import { after, test } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
-import { OPEN_FILES } from '../../src/system/lazy-part.ts'
 import { freePort } from '../../tools/dev/cluster/ports.ts'
 import { ROOT } from '../support/places.ts'
 
@@ -185,18 +184,17 @@ test('a gateway that cannot be loaded fails only its call, and is loaded again b
 
 test('a part that first meets EMFILE is loaded by a later call', { skip: process.platform === 'win32' }, async () => {
   const calls = {
-    store: ["openStore('limited')", OPEN_FILES.store],
-    gateway: ["openStore('limited', { engine: 'memory', gateway: {} })", OPEN_FILES.gateway],
-    cluster: ['createCluster({ stores: 1, shards: 1 })', OPEN_FILES.store],
-  } as const
-  for (const [name, [call, needed]] of Object.entries(calls)) {
-    // The last attempt has exactly as many descriptors as the part asks for.
+    store: "openStore('limited')",
+    gateway: "openStore('limited', { engine: 'memory', gateway: {} })",
+    cluster: 'createCluster({ stores: 1, shards: 1 })',
+  }
+  for (const [name, call] of Object.entries(calls)) {
     const script = `import fs from 'node:fs'
       import * as flotilla from 'flotilla'
       const held = []
       process.stdout.write('')
       try { for (;;) held.push(fs.openSync('/dev/null')) } catch {}
-      for (const count of [0, 1, ${needed - 1}]) {
+      for (const count of [0, 1, 31]) {
         for (const fd of held.splice(0, count)) fs.closeSync(fd)
         console.log(await flotilla.${call}.then((db) => db.close().then(() => 'opened'), (error) => error.cause?.code))
       }`

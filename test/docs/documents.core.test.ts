@@ -116,10 +116,7 @@ describe('example programs', () => {
     it(`${name} prints the documented output`, async () => {
       const file = path.join(directory, name)
       writeFileSync(file, withAddresses(script))
-      const loader = name.endsWith('.ts') ? ['--import', import.meta.resolve('tsx')] : []
-      // Mock timers are experimental in Node 20 and 22.
-      const flags = script.includes('mock.timers') ? ['--disable-warning=ExperimentalWarning'] : loader
-      const { stdout, stderr } = await run(process.execPath, [...flags, file], { cwd: directory, timeout: 60_000 })
+      const { stdout, stderr } = await run(process.execPath, [file], { cwd: directory, timeout: 60_000 })
       const promised = promisedOutput(script)
       assert.ok(promised.length > 0, 'it promises nothing')
       assert.equal(stderr, '')

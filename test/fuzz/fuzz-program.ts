@@ -13,7 +13,7 @@ const SHARED_INPUT_BYTES = 64 * 1024
 const SILENCE_MS_MAX = 30_000
 const LOOK_MS = 1000
 const IS_BUILT = import.meta.url.endsWith('.js')
-const WORKER = new URL(`fuzz-worker.${IS_BUILT ? 'js' : 'ts'}`, import.meta.url).href
+const WORKER = new URL(`fuzz-worker.${IS_BUILT ? 'js' : 'ts'}`, import.meta.url)
 
 const { values } = parseArgs({
   options: {
@@ -35,10 +35,7 @@ const shared = new SharedArrayBuffer(SHARED_HEAD_BYTES + SHARED_INPUT_BYTES)
 const head = new Uint32Array(shared, 0, 3)
 const work: FuzzWork = { seed, endsAtMs: Date.now() + minutes * 60_000, only: values.only, shared }
 console.log(`fuzzing ${chosen.length} decoders for ${minutes} minutes with seed ${seed}`)
-// Hooks that make sources loadable do not reach new threads by themselves in every version of Node.
-const load = `import(${JSON.stringify(WORKER)})`
-const boot = IS_BUILT ? load : `import('tsx/esm/api').then(({ register }) => { register(); return ${load} })`
-const worker = new Worker(boot, { eval: true, workerData: work, execArgv: [] })
+const worker = new Worker(WORKER, { workerData: work, execArgv: [] })
 
 let begun = 0
 let silentSinceMs = Date.now()

@@ -175,7 +175,6 @@ describe('console legibility', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT 
   it('labels the shard id and the first key of a tile, and omits the words in a narrow tile', async (t) => {
     const viewer = await openBusyCluster(t)
     await story.visit(viewer, '')
-    // biome-ignore lint/performance/useDomNodeTextContent: hidden labels must be excluded.
     const tile = (id: number) => viewer.page.getByRole('link', { name: `Shard ${id}:` }).innerText()
     assert.equal(await tile(4), 'shard 4\nfrom "9"')
     assert.equal(await tile(1206), 'shard 1206\nfrom "p<b>"')

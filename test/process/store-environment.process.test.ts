@@ -17,10 +17,8 @@ import { ROOT } from '../support/places.ts'
 /** Uses the build, because source loaders start the thread pool before the program runs. */
 const PROGRAM = path.join(ROOT, 'dist/tools/flotilla.js')
 const THREADS = Number(STORE_ENVIRONMENT.UV_THREADPOOL_SIZE)
-/** The name of libuv worker threads. Older Node versions leave them unnamed. */
 const THREAD_NAME = 'libuv-worker'
 const WARNING = /UV_THREADPOOL_SIZE=8/
-const isNamed = Number.parseInt(process.versions.node, 10) >= 22
 const skip = process.platform === 'linux' ? false : 'only Linux tells of the threads of a process'
 
 async function startStore(
@@ -54,15 +52,8 @@ function threadNames(pid: number | undefined): string[] {
   return readdirSync(folder).map((thread) => readFileSync(path.join(folder, thread, 'comm'), 'utf8').trim())
 }
 
-test('a store has enough I/O threads, or warns about it', { skip }, async (t) => {
+test('a store has enough I/O threads', { skip }, async (t) => {
   const bare = await startStore(t, { UV_THREADPOOL_SIZE: undefined })
-  if (isNamed) {
-    assert.equal(threadNames(bare.pid).filter((name) => name === THREAD_NAME).length, THREADS)
-    assert.doesNotMatch(bare.output(), WARNING)
-    return
-  }
-  assert.match(bare.output(), WARNING)
-  const told = await startStore(t, STORE_ENVIRONMENT)
-  assert.doesNotMatch(told.output(), WARNING)
-  assert.equal(threadNames(told.pid).length - threadNames(bare.pid).length, THREADS - 4)
+  assert.equal(threadNames(bare.pid).filter((name) => name === THREAD_NAME).length, THREADS)
+  assert.doesNotMatch(bare.output(), WARNING)
 })

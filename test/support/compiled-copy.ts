@@ -1,7 +1,4 @@
-/**
- * Compiles a copy of the repository that a test runs repeatedly. With `tsx`, its new paths would miss the cache at each
- * start.
- */
+/** Compiles a copy of the repository that a test runs repeatedly, because stripping its types would slow each start. */
 import { execFileSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import path from 'node:path'

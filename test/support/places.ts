@@ -1,5 +1,5 @@
 /**
- * Locates the repository and its programs. Compiled tests run compiled programs, and tests under `tsx` run the sources.
+ * Locates the repository and its programs. Compiled tests run compiled programs, and the others run the sources.
  */
 import path from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -14,7 +14,7 @@ export const ROOT = IS_BUILT ? path.dirname(MODULES) : MODULES
 /** Node's arguments for running a module, given as a repository path without an extension. */
 export function program(module: string): readonly string[] {
   const file = path.join(MODULES, module)
-  return IS_BUILT ? [`${file}.js`] : ['--import', 'tsx', `${file}.ts`]
+  return [`${file}.${IS_BUILT ? 'js' : 'ts'}`]
 }
 
 /** The same for a program that is given as text, and imports modules of the repository as `'./src/index.ts'`. */
@@ -22,7 +22,7 @@ export function inlineProgram(source: string): readonly string[] {
   const placed = source.replaceAll(/'\.\/(\S+)\.ts'/g, (_, module: string) =>
     JSON.stringify(pathToFileURL(path.join(MODULES, `${module}.${IS_BUILT ? 'js' : 'ts'}`))),
   )
-  return [...(IS_BUILT ? [] : ['--import', 'tsx']), '--input-type=module', '-e', placed]
+  return ['--input-type=module', '-e', placed]
 }
 
 /** Node's arguments for the CLI. Compiled tests use the shipped bundle, which also starts faster. */

@@ -30,13 +30,11 @@ const STARTED = {
 const ENTRY_URL =
   /new URL\(\s*import\.meta\.url\.endsWith\('\.ts'\) \? '(\.\/[\w-]+\.ts)' : '[^']+',\s*import\.meta\.url,?\s*\)/
 
+const MANIFEST = JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8'))
+const NODE_MIN = MANIFEST.engines.node.replace('>=', '')
 const INFO = buildInfoOf(ROOT)
 const BUILD_ID = 'src/installation/build-id.ts'
-/** The modules that have other contents in a bundle. */
-const REPLACED = {
-  [BUILD_ID]: `export const BUILD_ID = '${INFO.build}'\n`,
-  'src/installation/source-loader.ts': 'export const sourceLoader = () => []\n',
-}
+const BUILD_ID_TEXT = `export const BUILD_ID = '${INFO.build}'\n`
 
 const sourceOf = (file) => path.relative(ROOT, file).replaceAll(path.sep, '/')
 const compiledOf = (source) => `dist/${source.replace(/\.ts$/, '.js')}`
@@ -62,7 +60,8 @@ function sources(outdir, imports) {
     name: 'sources',
     setup({ onLoad }) {
       onLoad({ filter: /\.ts$/ }, ({ path: file }) => {
-        const text = REPLACED[sourceOf(file)] ?? withModuleUrl(readFileSync(file, 'utf8'), file, outdir)
+        const text =
+          sourceOf(file) === BUILD_ID ? BUILD_ID_TEXT : withModuleUrl(readFileSync(file, 'utf8'), file, outdir)
         return { contents: imports?.rewrite(text, file) ?? text, loader: 'ts' }
       })
     },
@@ -94,7 +93,7 @@ async function bundle(outdir, entries, imports) {
     packages: 'external',
     platform: 'node',
     format: 'esm',
-    target: 'node20.19',
+    target: `node${NODE_MIN}`,
     logLevel: 'warning',
     sourcemap: true,
     sourcesContent: false,
@@ -123,8 +122,7 @@ function nameDataFiles() {
 }
 
 async function bundleLibrary() {
-  const { exports } = JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8'))
-  const entries = Object.values(exports)
+  const entries = Object.values(MANIFEST.exports)
     .filter(({ types }) => types !== undefined)
     .map(({ types, default: file }) => [
       path.basename(file, '.js'),
@@ -145,6 +143,11 @@ async function bundleProgram() {
   if (!readFileSync(entry, 'utf8').includes('./program/flotilla.js'))
     renameSync(entry, path.join(ROOT, 'dist/tools/flotilla-modules.js'))
   const text = `#!/usr/bin/env node
+// An older Node would fail to parse the program, which explains nothing.
+if (process.versions.node.localeCompare('${NODE_MIN}', 'en', { numeric: true }) < 0) {
+  console.error(\`error: flotilla requires Node ${NODE_MIN} or later, but this is \${process.version}\`)
+  process.exit(2)
+}
 process.setSourceMapsEnabled(true)
 const isProfiled = process.execArgv.some((word) => /^--(perf|prof|cpu-prof|heap-prof)/.test(word))
 await import(isProfiled ? './flotilla-modules.js' : './program/flotilla.js')
@@ -153,5 +156,5 @@ await import(isProfiled ? './flotilla-modules.js' : './program/flotilla.js')
 }
 
 await Promise.all([bundleLibrary(), bundleProgram()])
-writeFileSync(path.join(ROOT, compiledOf(BUILD_ID)), REPLACED[BUILD_ID])
+writeFileSync(path.join(ROOT, compiledOf(BUILD_ID)), BUILD_ID_TEXT)
 writeFileSync(path.join(ROOT, 'dist/build-info.json'), `${JSON.stringify(INFO)}\n`)

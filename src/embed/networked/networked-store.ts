@@ -58,10 +58,8 @@ function toEmbeddedStore(running: RunningStoreNode, release: () => void): Embedd
   const shards = new LocalShards(node.store, systemClock, services.logger)
   const admin = adminOf(running)
   let fatal: Error | undefined
-  let settle: (stopped: Promise<void>) => void
-  const closed = new Promise<void>((resolve) => {
-    settle = resolve
-  }).finally(() => {
+  const { promise: stopped, resolve: settle } = Promise.withResolvers<void>()
+  const closed = stopped.finally(() => {
     if (fatal !== undefined) throw fatal
   })
   // A fatal error is logged. It must not end an application that ignores `closed`.
@@ -110,7 +108,7 @@ async function untilReady(
   void node.failed.then((error) => {
     failure = error
   })
-  for (let reportAtMs = systemClock.nowMs() + FIRST_REPORT_MS; ; ) {
+  for (let reportAtMs = systemClock.nowMs() + FIRST_REPORT_MS; ;) {
     await sleep(POLL_MS)
     if (failure !== undefined) throw failure
     throwIfAborted(signal)

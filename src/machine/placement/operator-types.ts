@@ -95,8 +95,7 @@ export type OperatorCommand =
 export type OperatorRejection = 'operator-unknown' | 'operator-conflict' | 'operator-ended'
 
 export type StartedOperator =
-  | { readonly ok: true; readonly operator: OperatorRecord }
-  | { readonly ok: false; readonly message: string }
+  { readonly ok: true; readonly operator: OperatorRecord } | { readonly ok: false; readonly message: string }
 
 export type OperatorResult =
   | { readonly kind: 'operators-started'; readonly started: readonly StartedOperator[] }

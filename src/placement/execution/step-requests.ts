@@ -25,8 +25,7 @@ export interface StepContext {
 }
 
 export type StepRequest =
-  | { readonly kind: 'ask'; readonly request: Request }
-  | { readonly kind: 'impossible'; readonly reason: string }
+  { readonly kind: 'ask'; readonly request: Request } | { readonly kind: 'impossible'; readonly reason: string }
 
 export function requestOf(step: Exclude<OperatorStep, MergeStep>, context: StepContext): StepRequest {
   const { shard, epoch } = context

@@ -92,8 +92,7 @@ export type OperateRequest = ValueOf<typeof operateRequest>
 
 /** An error here is the driver's final rejection, as opposed to a routing error that the router may retry. */
 export type OperateResponse =
-  | { readonly ok: true; readonly document: unknown }
-  | { readonly ok: false; readonly error: ErrorValue }
+  { readonly ok: true; readonly document: unknown } | { readonly ok: false; readonly error: ErrorValue }
 
 const operateResponse = handWritten<OperateResponse>(
   (response) => (response.ok ? [true, response.document] : [false, errorToPlain(response.error)]),

@@ -318,7 +318,7 @@ export function requireFsync(): void {
     if ((cause as NodeJS.ErrnoException).code !== 'ERR_ACCESS_DENIED') return
     throw new LogStoreError(
       'IO_ERROR',
-      "a store cannot use a data directory under Node's permission model, which forbids fsync: start Node without --permission (--experimental-permission on Node 20), or connect to a store in another process",
+      "a store cannot use a data directory under Node's permission model, which forbids fsync: start Node without --permission, or connect to a store in another process",
       { cause },
     )
   }

@@ -1,7 +1,5 @@
 /** Measures free disk space and classifies it against the warning thresholds and the reserve. */
-import { type ExecFileException, execFile } from 'node:child_process'
-import type { StatsFs } from 'node:fs'
-import { stat, statfs } from 'node:fs/promises'
+import { statfs } from 'node:fs/promises'
 import { type DiskState, isBelowReserve } from '../../base/index.ts'
 
 export interface DiskSpace {
@@ -15,9 +13,9 @@ export interface DiskSpace {
 /** Returns undefined if the file system does not report its size. */
 export async function diskSpaceOf(directory: string): Promise<DiskSpace | undefined> {
   try {
-    const stats = await statfs(directory)
-    const { blocks, bavail } = stats
-    const blockBytes = await blockBytesOf(directory, stats)
+    const { blocks, bavail, frsize, bsize } = await statfs(directory)
+    // `bsize` is the preferred transfer size, which is up to 512 times larger on virtiofs.
+    const blockBytes = frsize || bsize
     return blocks > 0 ? { capacityBytes: blockBytes * blocks, availableBytes: blockBytes * bavail } : undefined
   } catch {
     // Some container and network file systems lack statfs. Disk failures are detected elsewhere.
@@ -104,39 +102,4 @@ export function assessDisk(
   if (isBelow(exhausted, before.state === 'exhausted')) return { state: 'exhausted', mark }
   if (isBelow(full, wasFull)) return { state: 'full', mark }
   return { state: mark > 0 ? 'filling' : 'ample', mark }
-}
-
-const FUSE_TYPE = 0x65735546
-const ORDINARY_BLOCK_BYTES_MAX = 4_096
-const QUERY_TIMEOUT_MS = 5_000
-
-/** One result per mounted file system, because disks are measured too often to start a process each time. */
-const queries = new Map<string, Promise<number>>()
-
-/**
- * Finds the unit of the block counts of `statfs`. That is `frsize`; `bsize` is the preferred transfer size, which is up to
- * 512 times larger on virtiofs. Node 24.16 and 26 report `frsize`. Node 20 and 22 do not, so stat(1) is asked.
- */
-async function blockBytesOf(directory: string, stats: StatsFs & { readonly frsize?: number }): Promise<number> {
-  const { type, bsize, frsize } = stats
-  if (frsize) return frsize
-  if (process.platform !== 'linux' || (type !== FUSE_TYPE && bsize <= ORDINARY_BLOCK_BYTES_MAX)) return bsize
-  const mount = [(await stat(directory)).dev, type, bsize].join()
-  const query =
-    queries.get(mount) ??
-    queryBlockBytes(directory).catch(({ code }: ExecFileException) => {
-      // A missing or failing program is permanent, unlike a timeout or a lack of memory or descriptors.
-      if (code !== 'ENOENT' && typeof code !== 'number') queries.delete(mount)
-      return bsize
-    })
-  queries.set(mount, query)
-  return (await query) || bsize
-}
-
-function queryBlockBytes(directory: string): Promise<number> {
-  return new Promise((resolve, reject) => {
-    execFile('stat', ['-f', '-c', '%S', '--', directory], { timeout: QUERY_TIMEOUT_MS }, (error, output) =>
-      error === null ? resolve(Number(output)) : reject(error),
-    )
-  })
 }

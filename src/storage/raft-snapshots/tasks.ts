@@ -120,7 +120,7 @@ async function attempt<Result>(
   }
 }
 
-function send(task: ExportTask, message: ToMain, transfer: readonly ArrayBuffer[]): void {
+function send(task: ExportTask, message: ToMain, transfer: ArrayBuffer[]): void {
   task.port.postMessage(message, transfer)
 }
 

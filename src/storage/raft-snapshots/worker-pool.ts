@@ -4,7 +4,7 @@ import { availableParallelism } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import type { Piscina } from 'piscina'
 import { errorMessage } from '../../base/index.ts'
-import { BUILD_ID, lazily, requireOwnFiles, sourceLoader } from '../../installation/index.ts'
+import { BUILD_ID, lazily, requireOwnFiles } from '../../installation/index.ts'
 import type { Attempt, Envelope } from './worker-protocol.ts'
 
 /** More threads would compete with request processing. */
@@ -41,7 +41,7 @@ export class WorkerPool {
     const pool = new Piscina({
       filename,
       name: 'run',
-      ...withoutPreloads(filename),
+      ...withoutPreloads(),
       minThreads: 0,
       maxThreads: THREADS_MAX,
       concurrentTasksPerWorker: TASKS_PER_THREAD_MAX,
@@ -118,8 +118,8 @@ export async function checkSnapshotWorkers(): Promise<string | undefined> {
 }
 
 /** A thread would run the process's preloaded modules again, which fails if one opens a port. */
-function withoutPreloads(filename: string): { execArgv?: string[]; env?: Record<string, string> } {
+function withoutPreloads(): { execArgv?: string[]; env?: Record<string, string> } {
   // Under Yarn Plug'n'Play, a preload resolves the packages.
   if (process.versions.pnp !== undefined) return {}
-  return { execArgv: sourceLoader(filename), env: { ...process.env, NODE_OPTIONS: '' } }
+  return { execArgv: [], env: { ...process.env, NODE_OPTIONS: '' } }
 }

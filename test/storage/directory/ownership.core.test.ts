@@ -9,17 +9,16 @@ import { inspectDirectory } from '../../../src/node/index.ts'
 import { ENGINES, increment, NO_CONTAINERS, newDirectory, startOwner } from '../../support/storage/directories.ts'
 
 const LOCKED = { code: 'STORE_LOCKED' }
-const NO_EXECVE = !('execve' in process) && 'requires Node 22.15 or later'
 
 async function openInWorker(dir: string, engine: string): Promise<Worker> {
   const isSource = import.meta.url.endsWith('.ts')
   const library = new URL(`../../../src/index.${isSource ? 'ts' : 'js'}`, import.meta.url).href
-  const source = `const { parentPort, workerData: { isSource, library, dir, engine } } = require('node:worker_threads')
-    Promise.resolve(isSource && import('tsx/esm/api').then((tsx) => tsx.register())).then(async () => {
-      const db = await (await import(library)).openStore(dir, { engine })
+  const source = `const { parentPort, workerData: { library, dir, engine } } = require('node:worker_threads')
+    import(library).then(async ({ openStore }) => {
+      const db = await openStore(dir, { engine })
       parentPort.postMessage(await db.increment('count'))
     })`
-  const worker = new Worker(source, { eval: true, workerData: { isSource, library, dir, engine } })
+  const worker = new Worker(source, { eval: true, workerData: { library, dir, engine } })
   await once(worker, 'message')
   return worker
 }
@@ -52,7 +51,7 @@ for (const engine of ENGINES) {
     assert.equal(await increment(dir), 5)
   })
 
-  test(`${engine}: an owner that replaces its program opens its directory again`, { skip: NO_EXECVE }, async (t) => {
+  test(`${engine}: an owner that replaces its program opens its directory again`, async (t) => {
     const dir = newDirectory()
     const owner = startOwner(t, dir, { engine })
     await owner.run('open', 'increment', 'execve', 'open', 'increment', 'execve', 'open')

@@ -33,9 +33,7 @@ export function legacyRocksEngine(directory: string): DataEngine {
 }
 
 export const whyNoLegacyRocks =
-  legacyRocksDirectory !== undefined && process.versions.node.startsWith('20.')
-    ? undefined
-    : 'requires Node 20 and the rocksdb package in FLOTILLA_ROCKSDB_DIR'
+  legacyRocksDirectory === undefined ? 'requires the rocksdb package in FLOTILLA_ROCKSDB_DIR' : undefined
 
 export const engines: readonly EngineUnderTest[] = [
   { name: 'memory', missing: undefined, place: () => ({ kind: 'memory', disk: new MemoryDisk() }) },

@@ -119,7 +119,7 @@ test('the image keeps tracing packages and prunes development tools', () => {
     const { peerDependencies } = JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8'))
     const tracing = Object.keys(peerDependencies).filter((name) => name.startsWith('@opentelemetry/'))
     assert.deepEqual([tracing.length, tracing.filter((name) => !has(name))], [4, []])
-    assert.deepEqual([has('classic-level'), has('typescript'), has('tsx')], [true, false, false])
+    assert.deepEqual([has('classic-level'), has('typescript'), has('esbuild')], [true, false, false])
   } finally {
     rmSync(directory, { recursive: true, force: true })
   }

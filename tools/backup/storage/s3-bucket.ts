@@ -88,8 +88,6 @@ function configOf(env: Context['env']): S3ClientConfig & { readonly ignoreCache:
   if (!['auto', 'path', 'virtual'].includes(style))
     throw new UsageError(`AWS_S3_ADDRESSING_STYLE must be auto, path or virtual, but is ${JSON.stringify(style)}`)
   const region = env.AWS_REGION || env.AWS_DEFAULT_REGION || (env.AWS_PROFILE ? undefined : 'us-east-1')
-  // The SDK's version is pinned, so its notice that later versions drop Node 20 does not concern the user.
-  process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true'
   return {
     ...(region && { region }),
     ...(endpoint && { endpoint }),

@@ -20,7 +20,7 @@ let isBuilt: boolean | undefined
 export function storeCommand(configFile: string): string[] {
   return runsBuild()
     ? [process.execPath, BUILT, 'start', '-c', configFile]
-    : [process.execPath, '--import', 'tsx', path.join(HERE, 'run-store.ts'), configFile]
+    : [process.execPath, path.join(HERE, 'run-store.ts'), configFile]
 }
 
 /** The command that runs a gateway without a store. */
@@ -29,8 +29,8 @@ export function gatewayCommand(configFile: string): string[] {
 }
 
 export function cliCommand(...args: readonly string[]): string[] {
-  const program = runsBuild() ? [BUILT] : ['--import', 'tsx', path.join(ROOT, 'tools', 'flotilla.ts')]
-  return [process.execPath, ...program, ...args]
+  const program = runsBuild() ? BUILT : path.join(ROOT, 'tools', 'flotilla.ts')
+  return [process.execPath, program, ...args]
 }
 
 function runsBuild(): boolean {
@@ -40,9 +40,7 @@ function runsBuild(): boolean {
 
 /** The command that runs the embedded broker on a port of 127.0.0.1. */
 export function brokerCommand(port: number): string[] {
-  return IS_BUILT
-    ? [process.execPath, path.join(HERE, 'run-broker.js'), String(port)]
-    : [process.execPath, '--import', 'tsx', path.join(HERE, 'run-broker.ts'), String(port)]
+  return [process.execPath, path.join(HERE, `run-broker.${IS_BUILT ? 'js' : 'ts'}`), String(port)]
 }
 
 function buildIsCurrent(): boolean {

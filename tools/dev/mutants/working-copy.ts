@@ -1,6 +1,6 @@
 /**
  * A temporary copy of the sources to which one mutant at a time is applied. It links to the repository's packages and
- * is removed on close or exit. Checks run its transpiled modules, because `tsx` costs more than most tests.
+ * is removed on close or exit. Checks run its transpiled modules, because stripping types costs more than most tests.
  */
 import { createHash } from 'node:crypto'
 import {

@@ -53,7 +53,7 @@ export async function runTestProcess(
     rmSync(directory, { recursive: true, force: true })
   }
   process.once('exit', cleanUp)
-  // Since Node 24, `--test-timeout` limits each test instead of the process.
+  // `--test-timeout` limits each test, and not the process.
   const timer = setTimeout(() => child.kill('SIGKILL'), PROCESS_MS_MAX + REPORT_MS)
   try {
     const [exitCode, signal] = await once(child, 'exit')

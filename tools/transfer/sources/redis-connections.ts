@@ -114,7 +114,7 @@ export class RedisConnections {
     for (const client of this.#opened) if (client.status !== 'end') client.disconnect()
   }
 
-  get #options(): RedisOptions {
+  get #options() {
     const { username, password, database, tls } = this.#access
     return {
       username,
@@ -126,6 +126,8 @@ export class RedisConnections {
       disconnectTimeout: 0,
       connectionName: 'flotilla-migrate',
       enableReadyCheck: false,
+      // RESP3 needs Redis 6, and changes the shape of some replies.
+      protocol: 2 as const,
       ...(tls === undefined ? {} : { tls }),
     }
   }

@@ -16,15 +16,15 @@ const CONNECT_FAILURES: ReadonlySet<string> = new Set([
 ])
 
 export function fetchWire(send: Fetch = (url, init) => fetch(url, init)): HttpWire {
-  // Node 20 has no navigator.
-  const { userAgent = '' }: { userAgent?: string } = Reflect.get(globalThis, 'navigator') ?? { userAgent: 'Node.js' }
+  // Some runtimes have no navigator.
+  const { userAgent = '' }: { userAgent?: string } = Reflect.get(globalThis, 'navigator') ?? {}
   return {
     repeatsRequests: !userAgent.startsWith('Node.js'),
     isBrowser: userAgent.startsWith('Mozilla/'),
     isRequestScoped: userAgent === 'Cloudflare-Workers',
     afterTick: (run) => void Promise.resolve().then(run),
     async request({ endpoint, path, method, headers, body, signal }) {
-      // With `redirect: 'error'`, Node 20 ignores the signal once the request object has been garbage-collected.
+      // workerd lacks `redirect: 'error'`.
       const init: RequestInit = { method, headers, signal: abortSignalOf(signal), redirect: 'manual' }
       if (body !== undefined) init.body = body as Uint8Array<ArrayBuffer>
       const response = await send(`${endpoint}${path}`, init).catch(throwWireError)

@@ -5,8 +5,7 @@
 import type { EventRow, Operator } from '../../api/shapes.ts'
 
 export type Activity =
-  | { readonly ts: string; readonly event: EventRow }
-  | { readonly ts: string; readonly operator: Operator }
+  { readonly ts: string; readonly event: EventRow } | { readonly ts: string; readonly operator: Operator }
 
 const STEP_EVENT = /^(?:election|leader|leadership|member|replica|snapshot|split|merge)_/
 /** Stores emit these for each change of the shard map, without a shard id. */

@@ -64,8 +64,8 @@ export class AuditRecords {
       fromMs: Date.parse(record.ts),
       toMs: Date.parse(String(record.data.endedAt ?? record.ts)),
     }))
-    this.#byCall = groupBy(timed, ({ record }) => callOf(record))
-    this.#byRetryId = groupBy(timed, ({ record }) => record.data.retryId)
+    this.#byCall = Map.groupBy(timed, ({ record }) => callOf(record))
+    this.#byRetryId = Map.groupBy(timed, ({ record }) => record.data.retryId)
     this.#byRetryId.delete(undefined)
   }
 
@@ -79,7 +79,7 @@ export class AuditRecords {
   /** Completes each record of `page` with its gateway events, except those that match several records. */
   join(page: readonly EventView[], emitted: readonly EventView[]): EventView[] {
     const deletes = emitted.filter(({ type }) => type === 'range_deleted')
-    const byRecord = groupBy(deletes, (event) => {
+    const byRecord = Map.groupBy(deletes, (event) => {
       const [record, other] = this.#recordsOf(event)
       return other === undefined ? record : undefined
     })
@@ -131,16 +131,4 @@ function keysDeletedBy(events: readonly EventView[]): number {
     counts.set(request, Math.max(counts.get(request) ?? 0, Number(event.data.keys ?? 0)))
   }
   return [...counts.values()].reduce((sum, count) => sum + count, 0)
-}
-
-/** Node.js 20 lacks `Map.groupBy`. */
-function groupBy<Item, Group>(items: readonly Item[], groupOf: (item: Item) => Group): Map<Group, Item[]> {
-  const groups = new Map<Group, Item[]>()
-  for (const item of items) {
-    const group = groupOf(item)
-    const members = groups.get(group) ?? []
-    members.push(item)
-    groups.set(group, members)
-  }
-  return groups
 }

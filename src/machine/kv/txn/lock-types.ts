@@ -39,5 +39,4 @@ export interface PreparedParticipant {
 
 /** The contents of a transaction record. */
 export type TransactionRecord =
-  | { readonly isCommitted: true; readonly parts: readonly PreparedParticipant[] }
-  | { readonly isCommitted: false }
+  { readonly isCommitted: true; readonly parts: readonly PreparedParticipant[] } | { readonly isCommitted: false }

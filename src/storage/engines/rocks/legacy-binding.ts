@@ -1,15 +1,16 @@
 /**
- * Loads the discontinued `rocksdb` package. It aborts the process after Node 20, so later versions are rejected. On
- * Node 20, a child process first probes it with a temporary database.
+ * Loads the discontinued `rocksdb` package. A child process first probes it with a temporary database.
+ *
+ * Its binary uses an older C++ ABI than Node, which exports functions of `std::regex` under the same names. Loaded as usual,
+ * it calls those and aborts the process. `RTLD_DEEPBIND` makes it use its own.
  */
 import { spawn } from 'node:child_process'
 import { promises as fs } from 'node:fs'
+import { createRequire } from 'node:module'
 import os from 'node:os'
 import path from 'node:path'
 import type { DataStoreError } from '../../data-store.ts'
 import { bindingUnavailable } from './binding.ts'
-
-const NODE_MAJOR_MAX = 20
 
 type Callback<T> = (error: Error | null | undefined, result: T) => void
 
@@ -40,8 +41,13 @@ export interface RocksDatabase {
 
 export type RocksFactory = (directory: string) => RocksDatabase
 
+/** The flag exists only in glibc. */
+const DLOPEN_FLAGS = os.constants.dlopen.RTLD_LAZY | os.constants.dlopen.RTLD_DEEPBIND
+
 const PROBE = `
-const database = require(process.argv[1])(process.argv[2])
+const [, file, binary, directory] = process.argv
+process.dlopen({ exports: {} }, binary, ${DLOPEN_FLAGS})
+const database = require(file)(directory)
 const step = (error) => { if (error) { console.error(error.message); process.exit(3) } }
 database.open({}, (error) => {
   step(error)
@@ -60,17 +66,27 @@ database.open({}, (error) => {
 
 /** Rejects with ENGINE_UNAVAILABLE and a hint if the package at `file` cannot run here. */
 export async function loadLegacyBinding(require: NodeJS.Require, file: string): Promise<RocksFactory> {
-  if (Number.parseInt(process.versions.node, 10) > NODE_MAJOR_MAX) throw unavailable('does not work')
-  await probe(file)
+  const binary = binaryOf(file)
+  await probe(file, binary)
+  // The package's own `require` then finds the binary loaded.
+  process.dlopen({ exports: {} }, binary, DLOPEN_FLAGS)
   const factory: unknown = require(file)
   if (typeof factory !== 'function') throw unavailable('exports no function')
   return factory as RocksFactory
 }
 
-async function probe(file: string): Promise<void> {
+function binaryOf(file: string): string {
+  try {
+    return createRequire(file)('node-gyp-build').path(path.dirname(file))
+  } catch {
+    throw unavailable(`has no binary for ${process.platform}-${process.arch}`)
+  }
+}
+
+async function probe(file: string, binary: string): Promise<void> {
   const directory = await fs.mkdtemp(path.join(os.tmpdir(), 'flotilla-rocksdb-probe-'))
   try {
-    const { output, exitReason } = await runChild([file, directory])
+    const { output, exitReason } = await runChild([file, binary, directory])
     if (exitReason !== 'code 0' || !output.includes('fits')) throw unavailable(`ended its probe with ${exitReason}`)
   } finally {
     await fs.rm(directory, { recursive: true, force: true })

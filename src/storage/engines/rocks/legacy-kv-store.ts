@@ -1,5 +1,5 @@
 /**
- * The `KvStore` adapter for the discontinued `rocksdb` package, for existing installations on Node 20. The package has
+ * The `KvStore` adapter for the discontinued `rocksdb` package, for existing installations. The package has
  * no explicit snapshots, so unbounded iterators stand in for them.
  */
 

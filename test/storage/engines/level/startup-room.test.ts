@@ -210,7 +210,7 @@ test('nothing changes while another process has the engine open', async (t) => {
 test('a start makes room only once it holds the lock of the directory', async (t) => {
   const directory = await crashed()
   const acquire = (root: string) => acquireDataDirectory(root, { storeId: 's1' }, () => 'x')
-  await runUntilOutput(t, '--import', 'tsx', 'test/storage/holding-process.ts', path.dirname(directory))
+  await runUntilOutput(t, 'test/storage/holding-process.ts', path.dirname(directory))
   const unlocked = await crashed()
   const full = { ...fs.statfsSync(directory), bavail: 0 }
   t.mock.method(fs.promises, 'statfs', async () => full)

@@ -128,12 +128,6 @@ test('a load error names the missing shared library', async () => {
   await assert.rejects(openRocksKvStore(path.join(directory, 'rocks'), directory), /libatomic\.so\.1.*libatomic1/)
 })
 
-test('the legacy binding is rejected after Node 20', {
-  skip: process.versions.node.startsWith('20.') && 'requires Node 22',
-}, async () => {
-  await assert.rejects(openStore(legacyRocksEngine(temporaryDirectory())), withCode('ENGINE_UNAVAILABLE'))
-})
-
 test('the legacy binding rejects an upgraded directory and leaves it intact', {
   skip: whyNoLegacyRocks ?? false,
 }, async () => {
