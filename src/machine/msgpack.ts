@@ -3,7 +3,7 @@
  * are validated before allocation, nesting is bounded, and decoding never throws.
  */
 import { Decoder, Encoder } from '@msgpack/msgpack'
-import { assert } from '../base/index.ts'
+import { assert, isBytes } from '../base/index.ts'
 
 /** Deeper than any real message, but shallow enough for recursive decoders. */
 const DEPTH_MAX = 64
@@ -11,6 +11,16 @@ const DEPTH_MAX = 64
 /** Safe to share: calls are synchronous, and the library clones an instance on re-entry. */
 const encoder = new Encoder({ ignoreUndefined: true })
 const decoder = new Decoder()
+/**
+ * The library rejects the map keys `constructor` and `prototype`, which are valid names of labels and may be stored. This
+ * decoder hides every key behind a colon.
+ */
+const hidingDecoder = new Decoder({
+  keyDecoder: {
+    canBeCached: () => true,
+    decode: (bytes, at, length) => `:${Buffer.from(bytes.subarray(at, at + length))}`,
+  },
+})
 
 /** Encodes plain data of at most 64 levels. Undefined properties are omitted; other undefined values become null. */
 export function pack(value: unknown): Uint8Array {
@@ -29,11 +39,26 @@ export function unpack(
 ): { readonly ok: true; readonly value: unknown } | { readonly ok: false; readonly reason: string } {
   if (!isSound(bytes)) return { ok: false, reason: `invalid MessagePack (${bytes.length} bytes)` }
   try {
-    return { ok: true, value: decoder.decode(bytes) }
+    return { ok: true, value: decode(bytes) }
   } catch {
     // After validation, the library can fail only on an unsafe map key.
     return { ok: false, reason: 'MessagePack with a map key that is not allowed' }
   }
+}
+
+function decode(bytes: Uint8Array): unknown {
+  try {
+    return decoder.decode(bytes)
+  } catch {
+    return withKeysRevealed(hidingDecoder.decode(bytes))
+  }
+}
+
+function withKeysRevealed(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(withKeysRevealed)
+  if (typeof value !== 'object' || value === null || isBytes(value)) return value
+  if (':__proto__' in value) throw new RangeError('the map key __proto__ is not allowed')
+  return Object.fromEntries(Object.entries(value).map(([key, each]) => [key.replace(/^:/, ''), withKeysRevealed(each)]))
 }
 
 /**
