@@ -13,7 +13,7 @@ import { type Repository, readRepository, repositoryOf } from './support/reposit
 import { storeFolders } from './tidy/cycle-rules.ts'
 import { forbiddenArrows, foreignPackages, heavyCommandLine, pastTheIndex } from './tidy/import-rules.ts'
 import { storageFolders } from './tidy/storage-rules.ts'
-import { foreignHelpers, unmirroredTests } from './tidy/test-rules.ts'
+import { droppedProperties, foreignHelpers, unmirroredTests } from './tidy/test-rules.ts'
 import { forbiddenTexts, forbiddenWords, staleExceptions } from './tidy/text-rules.ts'
 
 type Rule = (repository: Repository) => string[]
@@ -138,6 +138,12 @@ const HOUSE: readonly House[] = [
       'src/storage/space/a.ts': "import { b } from '../engines/level/b.ts'\nimport { c } from '../layout.ts'\n",
       'src/storage/index.ts': "export { a } from './data-store/a.ts'\n",
     },
+  },
+  {
+    rule: droppedProperties,
+    says: 'every property test is awaited',
+    broken: [{ 'test/a.test.ts': "test('a', () => {\n  fc.assert(property)\n})" }],
+    fine: { 'test/a.test.ts': "test('a', async () => {\n  await fc.assert(property)\n})" },
   },
   {
     rule: unmirroredTests,

@@ -7,10 +7,10 @@ import { after } from 'node:test'
 import type { Client } from '../../src/client/index.ts'
 import { openStore } from '../../src/embed/index.ts'
 
-/** The suite depends on a native SQLite binding, and keyv 6 declares that it needs Node 22. */
+/** The suite depends on a native SQLite binding, and on keyv 5. */
 const keyvDirectory = process.env.FLOTILLA_KEYV_DIR
 
-export const missingKeyvPackages = keyvDirectory ? false : 'requires @keyv/test-suite and keyv6 in FLOTILLA_KEYV_DIR'
+export const missingKeyvPackages = keyvDirectory ? false : 'requires @keyv/test-suite and keyv 5 in FLOTILLA_KEYV_DIR'
 
 export function loadKeyvPackage<Exports>(name: string): Exports {
   return createRequire(path.resolve(keyvDirectory ?? '', 'package.json'))(name)

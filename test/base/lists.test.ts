@@ -6,8 +6,8 @@ import { appended, removeAt, sortBy } from '../../src/base/index.ts'
 
 const texts = fc.array(fc.constantFrom('', 'a', 'a\0', 'b', '\u00ff'), { maxLength: 6 })
 
-test('appended keeps what was there, undefined too', () => {
-  fc.assert(
+test('appended keeps what was there, undefined too', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.option(fc.nat(), { nil: undefined }), { maxLength: 20 }), (items) => {
       let list: (number | undefined)[] = []
       for (const item of items) list = appended(list, item)
@@ -27,8 +27,8 @@ test('removeAt keeps the order of the rest', () => {
   }
 })
 
-test('sortBy sorts by code units', () => {
-  fc.assert(
+test('sortBy sorts by code units', async () => {
+  await fc.assert(
     fc.property(texts, (list) =>
       assert.deepEqual(
         sortBy([...list], (text) => text),

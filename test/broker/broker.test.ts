@@ -282,7 +282,7 @@ describe('hostile bytes', () => {
 
   test('neither crash the broker nor disturb other clients', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(fragment, { maxLength: 10 }), fc.boolean(), async (fragments, isAbrupt) => {
+      fc.property(fc.array(fragment, { maxLength: 10 }), fc.boolean(), async (fragments, isAbrupt) => {
         const client = await RawClient.connect(broker.url)
         for (const each of fragments) {
           if (client.isClosed) break

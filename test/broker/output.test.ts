@@ -12,8 +12,8 @@ describe('the output of a connection', () => {
     takeAfter: fc.boolean(),
   })
 
-  test('preserves order and tracks its size', () => {
-    fc.assert(
+  test('preserves order and tracks its size', async () => {
+    await fc.assert(
       fc.property(fc.array(piece, { maxLength: 25 }), (pieces) => {
         const pool = new ChunkPool()
         const output = new Output(pool)

@@ -124,8 +124,8 @@ const nearly = fc
 const places = fc.array(fc.nat({ max: 3000 }), { maxLength: 30 })
 
 describe('the protocol parser', () => {
-  test('parses valid input however it is chunked', () => {
-    fc.assert(
+  test('parses valid input however it is chunked', async () => {
+    await fc.assert(
       fc.property(fc.array(operation, { maxLength: 12 }), places, (operations, cuts) => {
         const stream = latin1(operations.map(({ bytes }) => bytes).join(''))
         const heard = operations.map((each) => each.heard).filter((each) => each !== undefined)
@@ -136,8 +136,8 @@ describe('the protocol parser', () => {
     )
   })
 
-  test('treats malformed input the same however it is chunked', () => {
-    fc.assert(
+  test('treats malformed input the same however it is chunked', async () => {
+    await fc.assert(
       fc.property(nearly, places, (stream, cuts) => {
         const whole = parse([stream])
         assert.deepEqual(parse(cut(stream, cuts)), whole)
@@ -147,8 +147,8 @@ describe('the protocol parser', () => {
     )
   })
 
-  test('never throws, and ignores input after a violation', () => {
-    fc.assert(
+  test('never throws, and ignores input after a violation', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 300 }), { maxLength: 5 }), (chunks) => {
         const heard = parse(chunks) as unknown[][]
         const violations = heard.filter(([what]) => what === 'violation')
@@ -159,8 +159,8 @@ describe('the protocol parser', () => {
     )
   })
 
-  test('ignores input after stop', () => {
-    fc.assert(
+  test('ignores input after stop', async () => {
+    await fc.assert(
       fc.property(
         fc.array(operation, { maxLength: 12 }),
         places,

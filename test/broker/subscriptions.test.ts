@@ -64,8 +64,8 @@ describe('the subscription index and the route table', () => {
     fc.record({ kind: fc.constant('look' as const), subject: literal }),
   )
 
-  test('match a linear scan after any sequence of changes', () => {
-    fc.assert(
+  test('match a linear scan after any sequence of changes', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), fc.constantFrom(1, 4, 1000), (steps, subjectsMax) => {
         const index = new SubscriptionIndex()
         const routes = new RouteTable(subjectsMax)

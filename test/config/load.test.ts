@@ -240,7 +240,7 @@ observability: { tracing: { otlp: 'ftp://user:hush@h' } }`,
   assert.doesNotMatch(errors.join('\n'), /hush/)
 })
 
-test('property: a formatted configuration round-trips', () => {
+test('property: a formatted configuration round-trips', async () => {
   const identifier = fc.stringMatching(/^[A-Za-z][A-Za-z0-9_-]{0,20}$/)
   const word = fc.string({ minLength: 1, maxLength: 20, unit: 'grapheme-ascii' })
   const settings = fc.record({
@@ -262,7 +262,7 @@ test('property: a formatted configuration round-trips', () => {
     'gateway.listen': fc.integer({ min: 0, max: 65_535 }).map((port) => `[::1]:${port}`),
     'observability.log.level': fc.constantFrom('debug', 'info', 'warn', 'error'),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(settings, (values) => {
       const config = configOf({ text: formatSettings(values, 'Made by a test.') })
       assert.deepEqual(configOf({ text: formatConfig(config) }), config)
@@ -271,7 +271,7 @@ test('property: a formatted configuration round-trips', () => {
   )
 })
 
-test('property: no text makes the loader throw', () => {
+test('property: no text makes the loader throw', async () => {
   const key = fc.constantFrom(
     'raft',
     'tickMs',
@@ -289,7 +289,7 @@ test('property: no text makes the loader throw', () => {
     key,
     fc.constantFrom('', '5', '[a', '{b: c}', '*a', '&a x', '- q', '"', '|', '? z', '!!int x'),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(line, { maxLength: 8 }), (lines) => {
       const result = load({
         text: lines.map(([indent, name, value]) => `${' '.repeat(indent)}${name}: ${value}\n`).join(''),

@@ -163,14 +163,14 @@ test('ignores unknown cluster-wide settings', () => {
   assert.equal(acceptsSetting('placement.downAfter', null), true)
 })
 
-test('any JSON patch is either rejected or acceptable to stores', () => {
+test('any JSON patch is either rejected or acceptable to stores', async () => {
   const names = [...SETTINGS.keys()].flatMap((name) => name.split('.'))
   const word = fc.oneof(fc.constantFrom(...names), fc.string())
   const value = fc.oneof(fc.jsonValue(), fc.constantFrom('5m', '64MiB', 'info', 100, true))
   const patch = fc.letrec((tie) => ({
     node: fc.oneof({ depthSize: 'small' }, value, fc.dictionary(word, tie('node'), { maxKeys: 3 })),
   })).node
-  fc.assert(
+  await fc.assert(
     fc.property(patch, (document) => {
       const result = plan(document)
       if (!result.ok) assert.ok(result.errors.length > 0 && result.errors.every((text) => text.length > 10))

@@ -58,9 +58,9 @@ test('parses durations with units', () => {
   for (const [value, expected] of cases) assert.equal(parseDurationMs(value), expected, JSON.stringify(value))
 })
 
-test('formatted values round-trip', () => {
-  fc.assert(fc.property(fc.nat({ max: 2 ** 40 }), (bytes) => parseBytes(formatBytes(bytes)) === bytes))
-  fc.assert(fc.property(fc.nat({ max: 2 ** 40 }), (ms) => parseDurationMs(formatDurationMs(ms)) === ms))
+test('formatted values round-trip', async () => {
+  await fc.assert(fc.property(fc.nat({ max: 2 ** 40 }), (bytes) => parseBytes(formatBytes(bytes)) === bytes))
+  await fc.assert(fc.property(fc.nat({ max: 2 ** 40 }), (ms) => parseDurationMs(formatDurationMs(ms)) === ms))
   assert.equal(formatBytes(64 * 1024 * 1024), '64MiB')
   assert.equal(formatDurationMs(300_000), '5m')
 })

@@ -21,8 +21,8 @@ import { codePoint } from '../support/code-point.ts'
 
 const bytes = fc.uint8Array({ maxLength: 64 })
 
-test('keys round-trip through every encoding and match the gateway', () => {
-  fc.assert(
+test('keys round-trip through every encoding and match the gateway', async () => {
+  await fc.assert(
     fc.property(bytes, (key) => {
       const plain = Uint8Array.from(key)
       const percent = keys.percentText(plain)
@@ -37,8 +37,8 @@ test('keys round-trip through every encoding and match the gateway', () => {
   )
 })
 
-test('rejects the same malformed percent-encoding as the gateway', () => {
-  fc.assert(
+test('rejects the same malformed percent-encoding as the gateway', async () => {
+  await fc.assert(
     fc.property(fc.string({ unit: fc.constantFrom('%', 'a', '0', 'F', 'g', '+', ' '), maxLength: 8 }), (text) => {
       const decoded = percentDecode(text)
       const expected = decoded === undefined ? undefined : Uint8Array.from(Buffer.from(decoded, 'latin1'))
@@ -47,7 +47,7 @@ test('rejects the same malformed percent-encoding as the gateway', () => {
   )
 })
 
-test('a displayed key has no invisible or bidirectional characters', () => {
+test('a displayed key has no invisible or bidirectional characters', async () => {
   const cases: [string, string][] = [
     ['plain text', 'plain text'],
     ['<b>&amp;', '<b>&amp;'],
@@ -59,7 +59,9 @@ test('a displayed key has no invisible or bidirectional characters', () => {
   ]
   for (const [text, expected] of cases) assert.equal(keys.keyText(keys.utf8Bytes(text)), expected)
   assert.equal(keys.keyText(Uint8Array.of(0x41, 0xff, 0x00)), 'A\\xff\\x00')
-  fc.assert(fc.property(bytes, (key) => assert.match(keys.keyText(Uint8Array.from(key)), /^[^\p{C}\p{Zl}\p{Zp}]*$/u)))
+  await fc.assert(
+    fc.property(bytes, (key) => assert.match(keys.keyText(Uint8Array.from(key)), /^[^\p{C}\p{Zl}\p{Zp}]*$/u)),
+  )
 })
 
 test('numbers take their unit from the suffix of their name', () => {
@@ -85,8 +87,8 @@ test('unbounded ends of the shard map are shown as words', () => {
   assert.equal(keys.boundText('%FF', 'lowest'), '\\xff')
 })
 
-test('keys are ordered by their bytes', () => {
-  fc.assert(
+test('keys are ordered by their bytes', async () => {
+  await fc.assert(
     fc.property(bytes, bytes, (a, b) => {
       assert.equal(Math.sign(keys.compareKeys(a, b)), Math.sign(Buffer.compare(a, b)))
     }),
@@ -173,7 +175,7 @@ function shard(id: number, start: string, size: number): Shard {
   }
 }
 
-test('strip segments are in key order and fill the strip for any shard count', () => {
+test('strip segments are in key order and fill the strip for any shard count', async () => {
   const few = [shard(4, '%FF', 10), shard(2, '', 0), shard(3, 'a', 30), shard(5, '~', 0)]
   assert.deepEqual(
     inKeyOrder(few).map(({ id }) => id),
@@ -181,7 +183,7 @@ test('strip segments are in key order and fill the strip for any shard count', (
   )
   const [empty, largest] = segmentsOf(few)
   assert.ok((largest?.width ?? 0) > 0.5 && (empty?.width ?? 0) > 0.05)
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(fc.nat(1000), { minLength: 1, maxLength: 500 }),
       fc.integer({ min: 1, max: 50 }),
@@ -217,7 +219,7 @@ test('commands quote any file name', () => {
   assert.equal(line, "flotilla put k - < 'a b'\\''; rm c'")
 })
 
-test('downloads are named after the key and are never executable', () => {
+test('downloads are named after the key and are never executable', async () => {
   const cases: [string, string][] = [
     ['images/logo.png', 'logo.png'],
     ['fruit/7', '7.bin'],
@@ -230,7 +232,7 @@ test('downloads are named after the key and are never executable', () => {
     ['größe.JSON', 'größe.JSON'],
   ]
   for (const [key, name] of cases) assert.equal(fileNameOf(key), name)
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit: codePoint }), (key) => {
       const name = fileNameOf(keys.keyText(keys.utf8Bytes(key)))
       assert.match(name, /^[\p{L}\p{N}][\p{L}\p{N}._-]*\.\w+$/u)
@@ -245,8 +247,8 @@ test('the lag bar is logarithmic and full at the last tick', () => {
   assert.ok(lagPercent(3) < 30)
 })
 
-test('links round-trip', () => {
-  fc.assert(
+test('links round-trip', async () => {
+  await fc.assert(
     fc.property(
       fc.string({ minLength: 1, unit: 'grapheme' }),
       fc.string({ minLength: 1, unit: 'grapheme' }),

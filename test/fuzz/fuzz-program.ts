@@ -58,7 +58,7 @@ worker.on('message', (report: FuzzReport) => {
   for (const { decoder, what, input } of report.findings) console.error(`${decoder}: ${what}\ninput (base64): ${input}`)
   process.exitCode = report.findings.length === 0 ? 0 : 1
 })
-worker.on('error', (error) => fail(`ends the thread: ${error.message}`))
+worker.on('error', (error) => fail(`ends the thread: ${String(error)}`))
 
 function fail(what: string): void {
   clearInterval(watch)

@@ -184,7 +184,7 @@ export const STATE_DECODERS: readonly Decoder[] = [
     decode: (bytes) => readGenerations(textOf(bytes)) !== undefined,
     // A checksum stands before it.
     allows: (error) => error instanceof SyntaxError,
-    seeds: fc.sample(life, { seed: 11, numRuns: 20 }).map((each) => {
+    seeds: (await fc.sample(life, { seed: 11, numRuns: 20 })).map((each) => {
       const setBack = each.hasData ? { reason: each.store, upTo: each.generation } : undefined
       return Buffer.from(writeGenerations({ stamp: each.generation, stores: [each], setBack }))
     }),
@@ -214,13 +214,13 @@ export const STATE_DECODERS: readonly Decoder[] = [
     ],
     decode: (bytes) => decodeKvCommand(bytes).kind !== 'malformed',
     seeds: [
-      ...fc.sample(command, { seed: 5, numRuns: 40 }).map(encodeKvCommand),
-      ...fc
-        .sample(
+      ...(await fc.sample(command, { seed: 5, numRuns: 40 })).map(encodeKvCommand),
+      ...(
+        await fc.sample(
           command.map(withReceipt).filter((each) => each !== undefined),
           { seed: 5, numRuns: 4 },
         )
-        .map(encodeKvCommand),
+      ).map(encodeKvCommand),
       encodeKvCommand({
         kind: 'operations',
         rangeEpoch: 1,

@@ -47,8 +47,8 @@ import { bytesOf, type Decoder, textOf } from './decoder.ts'
 
 const SAMPLES = { seed: 11, numRuns: 40 }
 
-function samples<T>(arbitrary: fc.Arbitrary<T>, encode: (value: T) => Uint8Array): Uint8Array[] {
-  return fc.sample(arbitrary, SAMPLES).map(encode)
+async function samples<T>(arbitrary: fc.Arbitrary<T>, encode: (value: T) => Uint8Array): Promise<Uint8Array[]> {
+  return (await fc.sample(arbitrary, SAMPLES)).map(encode)
 }
 
 const BODY = Buffer.from('a body')
@@ -228,17 +228,15 @@ export const WIRE_DECODERS: readonly Decoder[] = [
     name: 'changes',
     covers: ['src/protocol/watch/change-codec.ts#decodeChanges'],
     decode: (bytes) => decodeChanges(bytes) !== undefined,
-    seeds: fc
-      .sample(fc.array(change, { maxLength: 4 }), SAMPLES)
-      .map((changes) => Buffer.concat(changes.map(encodeChange))),
+    seeds: await samples(fc.array(change, { maxLength: 4 }), (changes) => Buffer.concat(changes.map(encodeChange))),
   },
   {
     name: 'raft message',
     covers: ['src/protocol/replication/raft-codec.ts#decodeRaftMessage'],
     decode: (bytes) => decodeRaftMessage(bytes).ok,
     seeds: [
-      ...samples(message, (value) => encodeRaftMessage(7, value)),
-      ...samples(membership, (value) => encodeRaftMessage(7, snapshotMessage(value))),
+      ...(await samples(message, (value) => encodeRaftMessage(7, value))),
+      ...(await samples(membership, (value) => encodeRaftMessage(7, snapshotMessage(value)))),
     ],
   },
   {
@@ -262,9 +260,9 @@ export const WIRE_DECODERS: readonly Decoder[] = [
     covers: ['src/protocol/request-codec.ts#decodeRequest', ...IN_REQUESTS],
     decode: (bytes) => decodeRequest(bytes).ok,
     seeds: [
-      ...samples(hotRequest, encodeRequest),
-      ...samples(coldRequest, encodeRequest),
-      ...samples(hotRequest, (request) => encodeRequest(withTrace(request, TRACE))),
+      ...(await samples(hotRequest, encodeRequest)),
+      ...(await samples(coldRequest, encodeRequest)),
+      ...(await samples(hotRequest, (request) => encodeRequest(withTrace(request, TRACE)))),
     ],
   },
   {
@@ -283,13 +281,13 @@ export const WIRE_DECODERS: readonly Decoder[] = [
       'src/protocol/cluster/store-instance.ts#readInstance',
     ],
     decode: (bytes) => decodeAnnouncement(bytes) !== undefined,
-    seeds: samples(life, encodeAnnouncement),
+    seeds: await samples(life, encodeAnnouncement),
   },
   {
     name: 'beacon',
     covers: ['src/protocol/cluster/beacon.ts#decodeBeacon'],
     decode: (bytes) => decodeBeacon(bytes) !== undefined,
-    seeds: samples(life, ({ store: id, incarnation, session, generation: sequence, hasData: hasDriver }) => {
+    seeds: await samples(life, ({ store: id, incarnation, session, generation: sequence, hasData: hasDriver }) => {
       const sender = { store: 's1', incarnation, session, sequence, identity: '0f', stage: 'data' } as const
       const cluster = { initialMembers: id, founders: [incarnation], members: [{ id, incarnation }], hasDriver }
       return encodeBeacon({ replyTo: '@to-s1', beacon: { ...sender, ...cluster, isOutnumbered: false } })
@@ -304,7 +302,7 @@ export const WIRE_DECODERS: readonly Decoder[] = [
       ...IN_REPLIES,
     ],
     decode: (bytes) => decodeReply(bytes).ok,
-    seeds: [...samples(hotReply, encodeReply), ...samples(coldReply, encodeReply)],
+    seeds: [...(await samples(hotReply, encodeReply)), ...(await samples(coldReply, encodeReply))],
   },
   {
     name: 'snapshot item',
@@ -321,7 +319,7 @@ export const WIRE_DECODERS: readonly Decoder[] = [
     name: 'support item',
     covers: ['src/protocol/replication/support-codec.ts#decodeSupportItem'],
     decode: (bytes) => decodeSupportItem(bytes) !== undefined,
-    seeds: samples(supportItem, encodeSupportItem),
+    seeds: await samples(supportItem, encodeSupportItem),
   },
   {
     name: 'broker protocol',

@@ -14,8 +14,8 @@ import { startHarness } from '../support/gateway/harness.ts'
 
 const key = fc.uint8Array({ maxLength: 30 }).map((bytes) => Buffer.from(bytes).toString('latin1'))
 
-test('keys round-trip through percent-encoding and base64url', () => {
-  fc.assert(
+test('keys round-trip through percent-encoding and base64url', async () => {
+  await fc.assert(
     fc.property(key, (text) => {
       assert.equal(percentDecode(percentEncode(text)), text)
       assert.match(percentEncode(text), /^[A-Za-z0-9._~%-]*$/)
@@ -24,8 +24,8 @@ test('keys round-trip through percent-encoding and base64url', () => {
   )
 })
 
-test("percent-decoding is Node's for valid UTF-8 and refuses what Node refuses, never more bytes than escapes", () => {
-  fc.assert(
+test("percent-decoding is Node's for valid UTF-8 and refuses what Node refuses, never more bytes than escapes", async () => {
+  await fc.assert(
     fc.property(fc.string({ unit: fc.constantFrom('%', '0', '4', 'a', 'F', 'g', '+', '/') }), (text) => {
       const decoded = percentDecode(text)
       const isMalformed = /%(?![0-9a-fA-F]{2})/.test(text)
@@ -35,8 +35,8 @@ test("percent-decoding is Node's for valid UTF-8 and refuses what Node refuses, 
   )
 })
 
-test('a target keeps every byte of a key, whatever stands before it', () => {
-  fc.assert(
+test('a target keeps every byte of a key, whatever stands before it', async () => {
+  await fc.assert(
     fc.property(
       fc.constantFrom('', 'http://h', 'HTTPS://h:1', 'http://u@h'),
       fc.stringMatching(/^[!-~]*$/),
@@ -51,8 +51,8 @@ test('a target keeps every byte of a key, whatever stands before it', () => {
   )
 })
 
-test('a cursor is valid only for its own query and detects modification', () => {
-  fc.assert(
+test('a cursor is valid only for its own query and detects modification', async () => {
+  await fc.assert(
     fc.property(fc.string(), fc.string(), key, fc.nat(), (query, other, position, flip) => {
       const cursor = encodeCursor(query, position)
       assert.equal(decodeCursor(query, cursor), position)
@@ -65,8 +65,8 @@ test('a cursor is valid only for its own query and detects modification', () => 
   )
 })
 
-test('the shape check lets every ordinary document through', () => {
-  fc.assert(
+test('the shape check lets every ordinary document through', async () => {
+  await fc.assert(
     fc.property(fc.jsonValue({ maxDepth: 8 }), (value) => {
       checkJsonShape(JSON.stringify(value).padEnd(5000))
       checkMsgpackShape(encode(value))
@@ -78,11 +78,11 @@ test('the shape check lets every ordinary document through', () => {
   )
 })
 
-test('the shape check rejects excessive depth and element counts', () => {
+test('the shape check rejects excessive depth and element counts', async () => {
   for (const text of ['['.repeat(5000), '{"a":'.repeat(2000), '[],'.repeat(60_000), `"\\\\"${'['.repeat(5000)}`]) {
     assert.throws(() => checkJsonShape(text), { code: 'INVALID_ARGUMENT' })
   }
-  fc.assert(
+  await fc.assert(
     fc.property(fc.jsonValue({ maxDepth: 4 }), fc.nat(), (value, cut) => {
       const bytes = encode(value)
       assert.throws(() => checkMsgpackShape(bytes.subarray(0, cut % bytes.length)), { code: 'INVALID_ARGUMENT' })

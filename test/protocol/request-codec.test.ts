@@ -18,8 +18,8 @@ import { bareRequest, coldReply, coldRequest, hotReply, hotRequest } from '../su
 import { scaled } from '../support/scale.ts'
 import { hex, plain } from './plain.ts'
 
-test('every request round-trips', () => {
-  fc.assert(
+test('every request round-trips', async () => {
+  await fc.assert(
     fc.property(fc.oneof(hotRequest, coldRequest), (original) => {
       const decoded = decodeRequest(encodeRequest(original))
       assert.ok(decoded.ok, decoded.ok ? '' : decoded.error.message)
@@ -29,8 +29,8 @@ test('every request round-trips', () => {
   )
 })
 
-test('every reply round-trips', () => {
-  fc.assert(
+test('every reply round-trips', async () => {
+  await fc.assert(
     fc.property(fc.oneof(hotReply, coldReply), (original) => {
       const decoded = decodeReply(encodeReply(original))
       assert.ok(decoded.ok, decoded.ok ? '' : decoded.error.message)
@@ -147,8 +147,8 @@ test('values that would crash a store or exhaust an id space are rejected by the
   for (const request of refused) assert(!decodeRequest(encodeRequest(request)).ok, JSON.stringify(request))
 })
 
-test('truncated or extended hot-path messages are rejected', () => {
-  fc.assert(
+test('truncated or extended hot-path messages are rejected', async () => {
+  await fc.assert(
     // The command of a write ends where its request ends, so a write has no wrong length of its own.
     fc.property(
       hotRequest.filter((request) => request.kind !== 'write'),
@@ -170,7 +170,7 @@ test('truncated or extended hot-path messages are rejected', () => {
   )
 })
 
-test('damaged or random inputs give a value that can be sent again, or an error', () => {
+test('damaged or random inputs give a value that can be sent again, or an error', async () => {
   const checkRequest = (bytes: Uint8Array): void => {
     const decoded = decodeRequest(bytes)
     if (decoded.ok) assert.deepEqual(plain(decodeRequest(encodeRequest(decoded.value))), plain(decoded))
@@ -180,8 +180,8 @@ test('damaged or random inputs give a value that can be sent again, or an error'
     if (decoded.ok) assert.deepEqual(plain(decodeReply(encodeReply(decoded.value))), plain(decoded))
   }
   const samples = {
-    requests: fc.sample(fc.oneof(hotRequest, coldRequest), { numRuns: 400, seed: 1 }).map(encodeRequest),
-    replies: fc.sample(fc.oneof(hotReply, coldReply), { numRuns: 400, seed: 2 }).map(encodeReply),
+    requests: (await fc.sample(fc.oneof(hotRequest, coldRequest), { numRuns: 400, seed: 1 })).map(encodeRequest),
+    replies: (await fc.sample(fc.oneof(hotReply, coldReply), { numRuns: 400, seed: 2 })).map(encodeReply),
   }
   const damage = fc.array(fc.tuple(fc.nat(), fc.integer({ min: 0, max: 255 })), { minLength: 1, maxLength: 3 })
   const damaged = (bytes: Uint8Array, changes: [number, number][]): Uint8Array => {
@@ -189,17 +189,17 @@ test('damaged or random inputs give a value that can be sent again, or an error'
     for (const [at, byte] of changes) copy[at % copy.length] = byte
     return copy
   }
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(...samples.requests), damage, (bytes, changes) =>
       checkRequest(damaged(bytes, changes)),
     ),
     { numRuns: scaled(2_000) },
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(...samples.replies), damage, (bytes, changes) => checkReply(damaged(bytes, changes))),
     { numRuns: scaled(2_000) },
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ minLength: 2, maxLength: 60 }), fc.nat(10), (bytes, kind) => {
       bytes[0] = 1
       bytes[1] = kind
@@ -260,8 +260,8 @@ test('messages of a newer release are decoded where possible, and otherwise reje
 
 const TRACE = { traceId: '4bf92f3577b34da6a3ce929d0e0e4736', spanId: '00f067aa0ba902b7' }
 
-test('a request round-trips with its trace context', () => {
-  fc.assert(
+test('a request round-trips with its trace context', async () => {
+  await fc.assert(
     fc.property(hotRequest, (original) => {
       const traced = withTrace(original, TRACE)
       const decoded = decodeRequest(encodeRequest(traced))
@@ -298,8 +298,8 @@ const tag = (from: number, to: number) =>
 /** Tags are assigned upwards from 1, so this range leaves room for new ones. */
 const unassignedTag = tag(48, 127)
 
-test('extensions of later versions are left out, those that must be understood are refused', () => {
-  fc.assert(
+test('extensions of later versions are left out, those that must be understood are refused', async () => {
+  await fc.assert(
     fc.property(
       fc.oneof(bareRequest, coldRequest),
       unassignedTag,

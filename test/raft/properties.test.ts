@@ -29,8 +29,8 @@ function known(values: Record<string, number>): Map<number, number> {
   return new Map(Object.entries(values).map(([key, value]) => [Number(key), value]))
 }
 
-test('simple and joint commit indexes match a reference implementation', () => {
-  fc.assert(
+test('simple and joint commit indexes match a reference implementation', async () => {
+  await fc.assert(
     fc.property(half, half, indexes, (incoming, outgoing, values) => {
       const map = known(values)
       const fast = (voters: readonly number[]) => majorityIndex(voters.map((voter) => map.get(voter) ?? 0))
@@ -41,8 +41,8 @@ test('simple and joint commit indexes match a reference implementation', () => {
   )
 })
 
-test('the commit index of a tracker matches the reference for any member order', () => {
-  fc.assert(
+test('the commit index of a tracker matches the reference for any member order', async () => {
+  await fc.assert(
     fc.property(half, half, indexes, (voters, votersOutgoing, values) => {
       const map = known(values)
       const membership = restoreMembership({ ...EMPTY_MEMBERSHIP, voters, votersOutgoing })
@@ -53,8 +53,8 @@ test('the commit index of a tracker matches the reference for any member order',
   )
 })
 
-test('an election is won exactly when a majority grants it, and lost exactly when a majority is impossible', () => {
-  fc.assert(
+test('an election is won exactly when a majority grants it, and lost exactly when a majority is impossible', async () => {
+  await fc.assert(
     fc.property(fc.nat(9), fc.nat(9), fc.nat(9), (granted, refused, silent) => {
       const count = granted + refused + silent
       const outcome = majorityVote(granted, refused, count)
@@ -94,8 +94,8 @@ const someMembership = fc
   .array(operation, { maxLength: 12 })
   .map((operations) => stepByStep({ ...EMPTY_MEMBERSHIP, voters: [1] }, operations))
 
-test('a sequence of simple changes and one joint change produce the same membership', () => {
-  fc.assert(
+test('a sequence of simple changes and one joint change produce the same membership', async () => {
+  await fc.assert(
     fc.property(
       someMembership,
       fc.array(operation, { maxLength: 10 }),
@@ -113,8 +113,8 @@ test('a sequence of simple changes and one joint change produce the same members
   )
 })
 
-test('without a joint membership at most one voter changes (Thesis §4.1)', () => {
-  fc.assert(
+test('without a joint membership at most one voter changes (Thesis §4.1)', async () => {
+  await fc.assert(
     fc.property(someMembership, fc.array(operation, { maxLength: 4 }), (start, operations) => {
       const result = simpleChange(start, operations)
       const after = stepByStep(start, operations).voters
@@ -125,8 +125,8 @@ test('without a joint membership at most one voter changes (Thesis §4.1)', () =
   )
 })
 
-test('simple and joint changes preserve the same progress state', () => {
-  fc.assert(
+test('simple and joint changes preserve the same progress state', async () => {
+  await fc.assert(
     fc.property(someMembership, fc.array(operation, { maxLength: 10 }), (start, operations) => {
       const stepwise = new Tracker(start, 1, 4, 1000)
       for (const one of operations) {
@@ -148,8 +148,8 @@ test('simple and joint changes preserve the same progress state', () => {
   )
 })
 
-test('members are sorted, each has a Progress, and no learner is a voter', () => {
-  fc.assert(
+test('members are sorted, each has a Progress, and no learner is a voter', async () => {
+  await fc.assert(
     fc.property(someMembership, fc.array(operation, { maxLength: 10 }), (start, operations) => {
       const entered = enterJoint(start, operations, false)
       assert.ok(entered.ok)
@@ -167,8 +167,8 @@ test('members are sorted, each has a Progress, and no learner is a voter', () =>
   )
 })
 
-test('restoring a stored membership returns an equal membership', () => {
-  fc.assert(
+test('restoring a stored membership returns an equal membership', async () => {
+  await fc.assert(
     fc.property(
       someMembership,
       fc.array(operation, { maxLength: 10 }),
@@ -207,18 +207,18 @@ test('an invalid stored membership is rejected', () => {
   }
 })
 
-test('membership changes round-trip, and the decoder never throws', () => {
+test('membership changes round-trip, and the decoder never throws', async () => {
   const plain = { noNullPrototype: true } as const
   const kind = fc.constantFrom('add-voter', 'add-learner', 'remove', 'update')
   const transition = fc.constantFrom('auto', 'joint-implicit', 'joint-explicit')
   const operations = fc.array(fc.record({ kind, replica: fc.nat(Number.MAX_SAFE_INTEGER) }, plain))
   const change = fc.record({ transition, operations, context: fc.uint8Array() }, plain)
-  fc.assert(
+  await fc.assert(
     fc.property(change, (one) => {
       assert.deepEqual(decodeMembershipChange(encodeMembershipChange(one)), { ok: true, value: one })
     }),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
       const decoded = decodeMembershipChange(bytes)
       assert.equal(typeof decoded.ok, 'boolean')
@@ -226,13 +226,13 @@ test('membership changes round-trip, and the decoder never throws', () => {
   )
 })
 
-test('the in-flight window behaves like a list of messages', () => {
+test('the in-flight window behaves like a list of messages', async () => {
   const action = fc.oneof(
     fc.record({ add: fc.nat(50) }),
     fc.record({ freeTo: fc.nat(60) }),
     fc.constant({ reset: true as const }),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(action, { maxLength: 60 }), fc.integer({ min: 1, max: 9 }), (actions, countMax) => {
       const window = new InflightWindow(countMax, 200)
       let model: { index: number; bytes: number }[] = []
@@ -257,13 +257,13 @@ test('the in-flight window behaves like a list of messages', () => {
   )
 })
 
-test('the entry buffer matches a list model and retains less than twice its live entries', () => {
+test('the entry buffer matches a list model and retains less than twice its live entries', async () => {
   const action = fc.oneof(
     fc.record({ push: fc.integer({ min: 1, max: 5 }) }),
     fc.record({ truncate: fc.nat(12) }),
     fc.record({ drop: fc.nat(12) }),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(action, { maxLength: 60 }), (actions) => {
       const buffer = new EntryBuffer(1)
       let start = 1
@@ -297,8 +297,8 @@ test('the entry buffer matches a list model and retains less than twice its live
   )
 })
 
-test('a replica starts from any valid stored log', () => {
-  fc.assert(
+test('a replica starts from any valid stored log', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(2), { maxLength: 12 }), fc.nat(12), fc.nat(12), (steps, compacted, applied) => {
       const storage = new MemoryLog()
       let term = 1

@@ -28,8 +28,8 @@ import { scaled } from '../support/scale.ts'
 
 const json = (value: unknown): unknown => JSON.parse(JSON.stringify(value))
 
-test('maps round-trip through the plain encoding and JSON', () => {
-  fc.assert(
+test('maps round-trip through the plain encoding and JSON', async () => {
+  await fc.assert(
     fc.property(history, (maps) => {
       const map = maps.at(-1) as ShardMap
       assert.deepEqual(mapFromPlain(mapToPlain(map)), map)
@@ -38,8 +38,8 @@ test('maps round-trip through the plain encoding and JSON', () => {
   )
 })
 
-test('a delta produces the target map and applies only to its base version', () => {
-  fc.assert(
+test('a delta produces the target map and applies only to its base version', async () => {
+  await fc.assert(
     fc.property(history, fc.nat(), (maps, from) => {
       const to = maps.at(-1) as ShardMap
       const before = maps[from % maps.length] as ShardMap
@@ -70,10 +70,10 @@ test('the plain encoding matches its golden value', () => {
   ])
 })
 
-test('decoding corrupted maps and deltas returns an error or a valid value, and never throws', () => {
+test('decoding corrupted maps and deltas returns an error or a valid value, and never throws', async () => {
   const original = mapToPlain(bootstrapped(3, 3))
   const delta = deltaToPlain(deltaBetween(bootstrapped(3, 2), bootstrapped(3, 3)))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.nat(9), { maxLength: 5 }), fc.jsonValue({ maxDepth: 2 }), (path, value) => {
       const damaged = json([original, delta]) as unknown[]
       let place: unknown[] = damaged
@@ -91,7 +91,7 @@ test('decoding corrupted maps and deltas returns an error or a valid value, and 
   )
 })
 
-test('every kind of change round-trips, and corrupt input returns an error', () => {
+test('every kind of change round-trips, and corrupt input returns an error', async () => {
   const map = bootstrapped(3, 2)
   assert.ok(map.placement)
   const epoch = { membership: 3, range: 4 }
@@ -109,7 +109,7 @@ test('every kind of change round-trips, and corrupt input returns an error', () 
   ]
   assert.equal(new Set(changes.map((change) => change.kind)).size, 10)
   for (const change of changes) assert.deepEqual(changeFromPlain(json(changeToPlain(change))), change)
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(changes.length - 1), fc.nat(9), fc.jsonValue({ maxDepth: 2 }), (which, at, value) => {
       const damaged = json(changeToPlain(changes[which] as MapChange)) as unknown[]
       damaged[at % damaged.length] = value
@@ -124,8 +124,8 @@ test('every kind of change round-trips, and corrupt input returns an error', () 
     assert.ok(isUnreadable(changeFromPlain(nonsense) as object))
 })
 
-test('keys round-trip through bytes, text and percent-encoding', () => {
-  fc.assert(
+test('keys round-trip through bytes, text and percent-encoding', async () => {
+  await fc.assert(
     fc.property(key, (original) => {
       assert.equal(keyFromBytes(keyToBytes(original)), original)
       const path = keyToPathText(original)
@@ -136,7 +136,9 @@ test('keys round-trip through bytes, text and percent-encoding', () => {
       if (end !== undefined) assert.ok(end > `${original}\u00ff\u00ff\u00ff\u00ff\u00ff\u00ff\u00ff`)
     }),
   )
-  fc.assert(fc.property(fc.string({ unit: 'grapheme' }), (text) => assert.equal(keyToText(keyFromText(text)), text)))
+  await fc.assert(
+    fc.property(fc.string({ unit: 'grapheme' }), (text) => assert.equal(keyToText(keyFromText(text)), text)),
+  )
   assert.equal(keyFromText('é'), '\u00c3\u00a9')
   assert.equal(keyToText('\u00ff'), undefined)
   assert.equal(keyToPathText('user:1/a b+\u00ff'), 'user:1/a%20b%2B%FF')

@@ -23,8 +23,8 @@ import { bootstrapped, history, key, store } from '../support/builders/map-arbit
 const reasonOf = (result: ReturnType<typeof applyChange>) => (result.ok ? 'ok' : result.reason)
 const last = (maps: readonly ShardMap[]) => maps.at(-1) as ShardMap
 
-test('a map stays valid through any history, and its version increases exactly when it changes', () => {
-  fc.assert(
+test('a map stays valid through any history, and its version increases exactly when it changes', async () => {
+  await fc.assert(
     fc.property(history, (maps) => {
       for (const [i, map] of maps.entries()) {
         assert.deepEqual(violations(map), [])
@@ -35,8 +35,8 @@ test('a map stays valid through any history, and its version increases exactly w
   )
 })
 
-test('shard epochs never decrease', () => {
-  fc.assert(
+test('shard epochs never decrease', async () => {
+  await fc.assert(
     fc.property(history, (maps) => {
       for (const [i, map] of maps.entries()) {
         for (const shard of map.shards) {
@@ -51,8 +51,8 @@ test('shard epochs never decrease', () => {
   )
 })
 
-test('locate agrees with a linear search', () => {
-  fc.assert(
+test('locate agrees with a linear search', async () => {
+  await fc.assert(
     fc.property(history, key, (maps, wanted) => {
       const map = last(maps)
       const found = map.shards.filter((shard) => shardCovers(shard, wanted))
@@ -63,8 +63,8 @@ test('locate agrees with a linear search', () => {
   assert.equal(locate(EMPTY_MAP, 'a'), undefined)
 })
 
-test('covering returns the overlapping shards in order, and none for an empty range', () => {
-  fc.assert(
+test('covering returns the overlapping shards in order, and none for an empty range', async () => {
+  await fc.assert(
     fc.property(history, key, fc.option(key, { nil: undefined }), (maps, start, end) => {
       const map = last(maps)
       const expected = map.shards.filter(
@@ -88,8 +88,8 @@ test('shards and stores are found by id', () => {
   assert.equal(storeById(map, 's2')?.address, 's2:8080')
 })
 
-test('a merge reverses a split except for the epoch', () => {
-  fc.assert(
+test('a merge reverses a split except for the epoch', async () => {
+  await fc.assert(
     fc.property(history, key, (maps, at) => {
       const shard = locate(last(maps), at) as Shard
       const split = splitShard(

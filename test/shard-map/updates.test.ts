@@ -8,9 +8,9 @@ import { scaled } from '../support/scale.ts'
 
 const last = (maps: readonly ShardMap[]) => maps.at(-1) as ShardMap
 
-test('retried reports in any order bring a stale map up to date', () => {
-  fc.assert(
-    fc.property(history, fc.infiniteStream(fc.nat()), (maps, random) => {
+test('retried reports in any order bring a stale map up to date', async () => {
+  await fc.assert(
+    fc.property(history, fc.iterator(fc.nat(), { minLength: Number.POSITIVE_INFINITY }), (maps, random) => {
       const [old] = maps as [ShardMap]
       const now = last(maps)
       // Mix in stale descriptors, as deposed leaders would send them.

@@ -5,12 +5,12 @@ import * as fc from 'fast-check'
 import { EMPTY_MAP, locate, type Shard, type ShardMap, withShard } from '../../shard-map/index.ts'
 import { bootstrapped, history, key } from '../support/builders/map-arbitraries.ts'
 
-test('a view covers every key, includes its updates, and never lowers the epoch for a key', () => {
-  fc.assert(
+test('a view covers every key, includes its updates, and never lowers the epoch for a key', async () => {
+  await fc.assert(
     fc.property(
       history,
       fc.array(key, { minLength: 1, maxLength: 8 }),
-      fc.infiniteStream(fc.nat()),
+      fc.iterator(fc.nat(), { minLength: Number.POSITIVE_INFINITY }),
       (maps, keys, random) => {
         let view = maps[0] as ShardMap
         const told = maps.flatMap((map) => map.shards)

@@ -26,7 +26,7 @@ export async function startRelay(t: TestContext, choose: () => number, traffic?:
       from
         .on('error', () => {})
         .on('close', () => to.destroy())
-        .on('data', (bytes) => traffic?.push(bytes))
+        .on('data', (bytes: Buffer) => traffic?.push(bytes))
         .pipe(to)
   })
   const port = await freePort()

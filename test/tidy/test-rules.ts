@@ -1,4 +1,4 @@
-/** The rules for the layout of `test/`. */
+/** The rules for `test/`. */
 import path from 'node:path'
 import { type Repository, resolveImport } from '../support/repository.ts'
 
@@ -29,4 +29,11 @@ export function foreignHelpers({ sources }: Repository): string[] {
       .filter((target) => target.startsWith('test/') && ![own, 'support'].includes(target.split('/')[1] ?? ''))
       .map((target) => `${name}: imports ${target}; a helper of several folders belongs in test/support`)
   })
+}
+
+/** `fc.assert` returns a promise. A test that drops it ends before its property has run. */
+export function droppedProperties({ texts }: Repository): string[] {
+  return [...texts].flatMap(([name, text]) =>
+    name.startsWith('test/') && /(?<!=>\n)^ *fc\.assert\(/m.test(text) ? [`${name}: await each property`] : [],
+  )
 }

@@ -33,14 +33,14 @@ test('a signed frame verifies, unless any bit, the subject or the key differs', 
   assert.equal(sealOf({ clusterKey: NEW }).verify(SUBJECT, sealed), undefined)
 })
 
-test('verification never throws on arbitrary input', () => {
+test('verification never throws on arbitrary input', async () => {
   const seal = sealOf({ clusterKey: OLD, clusterKeyAccepted: NEW })
   const bytes = fc.oneof(
     fc.uint8Array({ maxLength: 100 }),
     fc.uint8Array({ maxLength: 100 }).map((rest) => Uint8Array.from([0xc1, 1, ...rest])),
   )
-  fc.assert(fc.property(bytes, (given) => seal.verify(SUBJECT, given) === undefined))
-  fc.assert(
+  await fc.assert(fc.property(bytes, (given) => seal.verify(SUBJECT, given) === undefined))
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), (frame) => {
       assert.deepEqual(Uint8Array.from(seal.verify(SUBJECT, seal.sign(SUBJECT, frame)) ?? [0xc1]), frame)
     }),

@@ -44,10 +44,10 @@ describe('frame', () => {
     fc.tuple(fc.constant(PROBE)),
   )
 
-  it('round-trips, and is valid msgpack', () => {
+  it('round-trips, and is valid msgpack', async () => {
     const writer = new FrameWriter()
     const reader = new FrameReader()
-    fc.assert(
+    await fc.assert(
       fc.property(uint, uint, uint, fc.array(entry, { maxLength: 40 }), (toSession, sent, grant, entries) => {
         const values = [1, 'store-1', 'abc123', identity.session, toSession, sent, grant, ...entries.flat()]
         const bytes = writer.write(values)
@@ -69,7 +69,7 @@ describe('frame', () => {
     )
   })
 
-  it('rejects anything but an exact frame, without throwing', () => {
+  it('rejects anything but an exact frame, without throwing', async () => {
     const reader = new FrameReader()
     const good = [1, 'a', '', 5, 0, 0, 0]
     assert.equal(isFrame(reader, encode(good)), true)
@@ -100,7 +100,9 @@ describe('frame', () => {
     // An array that claims more values than there are bytes, and nests, must not cost memory.
     assert.equal(reader.readAt(new Uint8Array(LIMITS.frameBytesMax).fill(0xdd), 0), 0)
     assert.equal(reader.readAt(new Uint8Array(LIMITS.frameBytesMax + 1), 0), 0)
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => typeof isFrame(reader, bytes) === 'boolean'))
+    await fc.assert(
+      fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => typeof isFrame(reader, bytes) === 'boolean'),
+    )
   })
 
   it('never reads past the end of truncated input', () => {
@@ -133,10 +135,10 @@ describe('frame', () => {
 })
 
 describe('outbox', () => {
-  it('fragments within the limit, keeps order and accounts for every byte', () => {
+  it('fragments within the limit, keeps order and accounts for every byte', async () => {
     const writer = new FrameWriter()
     const sizes = fc.array(fc.oneof(fc.nat(50), fc.nat(2_000), fc.nat(9_000)), { minLength: 1, maxLength: 60 })
-    fc.assert(
+    await fc.assert(
       fc.property(sizes, fc.integer({ min: 1024, max: 4096 }), (bodySizes, frameBytesMax) => {
         const outbox = new Outbox(RAFT, identity)
         const numbers = bodySizes.map((size, i) => outbox.append(ITEM, 0, 0, pattern(size, i), frameBytesMax))
@@ -201,7 +203,7 @@ describe('outbox', () => {
 })
 
 describe('timer wheel', () => {
-  it('fires each timer once, at the first advance after its deadline', () => {
+  it('fires each timer once, at the first advance after its deadline', async () => {
     const command = fc.oneof(
       fc.record({ do: fc.constant('arm' as const), index: fc.nat(19), ms: fc.oneof(fc.nat(50), fc.nat(2_000)) }),
       fc.record({ do: fc.constant('disarm' as const), index: fc.nat(19), ms: fc.constant(0) }),
@@ -211,7 +213,7 @@ describe('timer wheel', () => {
         ms: fc.oneof(fc.nat(40), fc.nat(5_000)),
       }),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(command, { maxLength: 80 }), (commands) => {
         // The span is shorter than the longest delay and pause, to cover wraparound.
         const wheel = new TimerWheel(20, 16, 500)
@@ -293,9 +295,9 @@ describe('pending requests', () => {
 })
 
 describe('subjects', () => {
-  it('are one token per id', () => {
+  it('are one token per id', async () => {
     assert.equal(subjectOf('dev', RAFT, 's1'), 'flotilla.dev.r.s1')
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string({ unit: codePoint, maxLength: 10 }), (id) => {
         let isGood = true
         try {

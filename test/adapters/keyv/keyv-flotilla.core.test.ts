@@ -2,14 +2,14 @@
 // Runs in a process of its own: `temporaryStore` registers a top-level hook.
 import assert from 'node:assert/strict'
 import { beforeEach, describe, it } from 'node:test'
-import { Keyv as Keyv5 } from 'keyv'
+import { Keyv as Keyv6 } from 'keyv'
 import KeyvFlotilla, { type KeyvFlotillaOptions } from '../../../src/adapters/keyv/index.ts'
 import { loadKeyvPackage, missingKeyvPackages, temporaryStore } from '../support.ts'
 
 const client = await temporaryStore()
 const INVALID = { code: 'INVALID_ARGUMENT' }
 const NAMESPACES = [undefined, 'a', 'ab', 'a:', 'a:b', 'a::b', 'a%3Ab', ':a', ':']
-const loadKeyv6 = () => loadKeyvPackage<{ Keyv: typeof Keyv5 }>('keyv6').Keyv
+const loadKeyv5 = () => loadKeyvPackage<{ Keyv: typeof Keyv6 }>('keyv').Keyv
 
 /** Stores entries under keyv's own keys, as `legacyKeys` expects them. */
 const exampleAdapter = () => ({
@@ -20,10 +20,11 @@ const exampleAdapter = () => ({
 })
 
 for (const version of [5, 6]) {
-  describe(`keyv ${version}`, { skip: version === 6 && missingKeyvPackages }, () => {
-    const Keyv = version === 5 ? Keyv5 : loadKeyv6()
+  describe(`keyv ${version}`, { skip: version === 5 && missingKeyvPackages }, () => {
+    const Keyv = version === 5 ? loadKeyv5() : Keyv6
+    const defaults: object = version === 5 ? { throwOnErrors: true } : {}
     const open = (settings: object, options?: KeyvFlotillaOptions) =>
-      new Keyv(new KeyvFlotilla(client, options), { throwOnErrors: true, ...settings })
+      new Keyv(new KeyvFlotilla(client, options), { ...defaults, ...settings })
     beforeEach(() => client.deleteRange({ prefix: 'keyv/' }))
 
     for (const useKeyPrefix of version === 5 ? [true, false] : [true]) {
@@ -115,7 +116,7 @@ for (const version of [5, 6]) {
       await Promise.all(caches.map((cache, i) => cache.set('a:k', i)))
       for (const [i, cache] of caches.entries()) {
         const entries = []
-        for await (const entry of cache.iterator?.(undefined) ?? []) entries.push(entry)
+        for await (const entry of cache.iterator()) entries.push(entry)
         assert.deepEqual(entries, [['a:k', i]])
       }
     })
@@ -123,7 +124,7 @@ for (const version of [5, 6]) {
     it('can share entries with keyv 5, but not an adapter', async () => {
       for (const namespace of ['a', 'a:b']) {
         const store = new KeyvFlotilla(client)
-        await new Keyv5(store, { namespace }).set('k', namespace)
+        await new Keyv6(store, { namespace }).set('k', namespace)
         assert.equal(await open({ namespace }, { namespaceSeparator: ':' }).get('k'), namespace)
         assert.throws(() => new Keyv(store, { namespace: 'b' }), INVALID)
       }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
-import { createServer, type ServerHttp2Stream } from 'node:http2'
+import { createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { EtcdGrpcTarget, encodeMessage, etcdKv, GrpcChannel, Message } from '../../../bench/grpc/index.ts'
@@ -28,7 +28,7 @@ const METHODS: Record<string, (stream: ServerHttp2Stream, body: Buffer) => void>
 }
 
 async function serve(t: TestContext, methods = METHODS) {
-  const server = createServer().on('stream', (stream, headers) => {
+  const server = createServer().on('stream', (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
     const chunks: Buffer[] = []
     stream.on('error', () => {})
     stream.on('data', (chunk: Buffer) => chunks.push(chunk))

@@ -72,9 +72,9 @@ const empty = fc.constantFrom(204, 304).map((status) => ({
 }))
 const interim = fixed.map(({ wire, seen }) => ({ wire: `HTTP/1.1 100 Continue\r\n\r\n${wire}`, seen }))
 
-test('any sequence of responses, cut anywhere, is read as it was written', () => {
+test('any sequence of responses, cut anywhere, is read as it was written', async () => {
   const responses = fc.array(fc.oneof(fixed, chunked, empty, interim), { minLength: 1, maxLength: 5 })
-  fc.assert(
+  await fc.assert(
     fc.property(responses, fc.array(fc.nat(4000), { maxLength: 40 }), (written, places) => {
       const wire = Buffer.from(written.map((response) => response.wire).join(''), 'latin1')
       const { seen, malformed } = collect(cut(wire, places))
@@ -139,14 +139,14 @@ for (const [what, wire] of Object.entries(NOT_HTTP)) {
   })
 }
 
-test('no bytes make the parser throw', () => {
+test('no bytes make the parser throw', async () => {
   const prefix = fc.constantFrom(
     '',
     'HTTP/1.1 200 OK\r\n',
     'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n',
     'HTTP/1.1 200 OK\r\nContent-Length: 3\r\n',
   )
-  fc.assert(
+  await fc.assert(
     fc.property(
       prefix,
       fc.uint8Array({ maxLength: 200 }),

@@ -13,9 +13,9 @@ function assertNear(found: number, exact: number): void {
   assert.ok(Math.abs(found - exact) <= allowed, `${found} is not within ${allowed} of ${exact}`)
 }
 
-test('every percentile is within 0.8 % of the exact one', () => {
+test('every percentile is within 0.8 % of the exact one', async () => {
   const latency = fc.oneof(fc.double({ min: 0, max: 1, noNaN: true }), fc.double({ min: 0, max: 100_000, noNaN: true }))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(latency, { minLength: 1, maxLength: 300 }), (latencies) => {
       const recorder = new LatencyRecorder()
       for (const value of latencies) recorder.record(value)

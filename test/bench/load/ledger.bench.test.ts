@@ -119,8 +119,8 @@ interface WriteHistory {
   settled: boolean
 }
 
-test('the verdicts on random reads are those of the definition', () => {
-  fc.assert(
+test('the verdicts on random reads are those of the definition', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const ledger = new Ledger(1)
       const writes: WriteHistory[] = []
@@ -161,8 +161,8 @@ test('the verdicts on random reads are those of the definition', () => {
   )
 })
 
-test('an atomic register causes no violation', () => {
-  fc.assert(
+test('an atomic register causes no violation', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
       const ledger = new Ledger(1)
       let register: number | undefined

@@ -19,8 +19,8 @@ function written(bytes: number, key: number, write: number, runId = 5): { codec:
   return { codec, value }
 }
 
-test('a value says which write of which key made it', () => {
-  fc.assert(
+test('a value says which write of which key made it', async () => {
+  await fc.assert(
     fc.property(shape, ({ bytes, key, write }) => {
       const { codec, value } = written(bytes, key, write)
       assert.equal(value.length, bytes)
@@ -29,8 +29,8 @@ test('a value says which write of which key made it', () => {
   )
 })
 
-test('any changed bit is corruption', () => {
-  fc.assert(
+test('any changed bit is corruption', async () => {
+  await fc.assert(
     fc.property(shape, fc.nat(), fc.integer({ min: 0, max: 7 }), ({ bytes, key, write }, place, bit) => {
       const { codec, value } = written(bytes, key, write)
       const at = place % bytes

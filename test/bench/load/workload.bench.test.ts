@@ -93,8 +93,8 @@ test('the share of gets is the ratio, and the same seed gives the same keys for 
   assert.deepEqual(keysOf(0), keysOf(0.5))
 })
 
-test('keys are distinct and need no escaping anywhere; spread keys differ at once, prefixed ones do not', () => {
-  fc.assert(
+test('keys are distinct and need no escaping anywhere; spread keys differ at once, prefixed ones do not', async () => {
+  await fc.assert(
     fc.property(
       fc.constantFrom('spread' as const, 'prefix' as const),
       fc.integer({ min: 2, max: 2000 }),

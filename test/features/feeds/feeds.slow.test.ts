@@ -29,10 +29,10 @@ function keyOf(text: string): string {
     .join('/')
 }
 
-test('every key maps reversibly to a distinct, valid subject', () => {
+test('every key maps reversibly to a distinct, valid subject', async () => {
   assert.equal(subjectText('order/1'), 'order.1')
   assert.equal(subjectText('/a.b//ü*/'), '=.a=2Eb.=.=FC=2A.=')
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ minLength: 1, maxLength: 30 }), (bytes) => {
       const key = String.fromCharCode(...bytes)
       const text = subjectText(key)

@@ -24,7 +24,7 @@ test('bytes that are not HTTP get a 400 problem and a closed connection', async 
   ] // biome-ignore format: one list
   for (const bytes of garbage) rawProblem(await h.raw(Buffer.from(bytes, 'latin1')), 400, 'INVALID_ARGUMENT')
   await fc.assert(
-    fc.asyncProperty(fc.uint8Array({ minLength: 1, maxLength: 50 }), async (bytes) => {
+    fc.property(fc.uint8Array({ minLength: 1, maxLength: 50 }), async (bytes) => {
       const answer = await h.raw(Buffer.concat([bytes, Buffer.from('\r\n\r\n \0\r\n\r\n')]))
       rawProblem(answer, 400, 'INVALID_ARGUMENT')
     }),
@@ -337,7 +337,7 @@ test('a body is the same however it is chunked', async (t) => {
     )
   const head = 'PUT /kv/a HTTP/1.1\r\nHost: x\r\nConnection: close\r\n'
   await fc.assert(
-    fc.asyncProperty(fc.array(fc.uint8Array({ minLength: 1, maxLength: 9000 }), { maxLength: 12 }), async (chunks) => {
+    fc.property(fc.array(fc.uint8Array({ minLength: 1, maxLength: 9000 }), { maxLength: 12 }), async (chunks) => {
       const whole = Buffer.concat(chunks)
       const framings = [
         Buffer.concat([Buffer.from(`${head}Transfer-Encoding: chunked\r\n\r\n`), chunked(chunks)]),

@@ -219,11 +219,11 @@ test('a cursor cannot escape the prefixes', async (t) => {
   )
 })
 
-test('property: a grant covers a range exactly when it covers every key of it', () => {
+test('property: a grant covers a range exactly when it covers every key of it', async () => {
   const key = fc.string({ unit: fc.constantFrom('a', 'b', '\xff'), maxLength: 3 })
   const keys: string[] = ['']
   for (const a of keys) if (a.length < 3) for (const unit of ['a', 'b', '\xff']) keys.push(a + unit)
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(
         key.filter((text) => text !== ''),

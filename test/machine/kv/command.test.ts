@@ -36,8 +36,8 @@ function plain(value: KvCommand): unknown {
   }
 }
 
-test('every command round-trips', () => {
-  fc.assert(
+test('every command round-trips', async () => {
+  await fc.assert(
     fc.property(command, (original) => {
       const bytes = encodeKvCommand(original)
       const decoded = decodeKvCommand(bytes)
@@ -102,8 +102,8 @@ test('the encoding matches the golden bytes', () => {
   assert.equal(hex(encodeRecord(2 ** 40 + 7, Uint8Array.of(0xaa))), '0100010000000007aa')
 })
 
-test('every byte cut off or added makes a command malformed', () => {
-  fc.assert(
+test('every byte cut off or added makes a command malformed', async () => {
+  await fc.assert(
     fc.property(command, (original) => {
       const bytes = encodeKvCommand(original)
       for (let length = 0; length < bytes.length; length += Math.max(1, bytes.length >> 4)) {
@@ -115,8 +115,8 @@ test('every byte cut off or added makes a command malformed', () => {
   )
 })
 
-test('damaged or random inputs give a command or a reason, never an exception', () => {
-  fc.assert(
+test('damaged or random inputs give a command or a reason, never an exception', async () => {
+  await fc.assert(
     fc.property(command, fc.nat(), fc.integer({ min: 0, max: 255 }), (original, at, byte) => {
       const bytes = Buffer.from(encodeKvCommand(original))
       bytes[at % bytes.length] = byte
@@ -126,7 +126,7 @@ test('damaged or random inputs give a command or a reason, never an exception', 
     }),
     { numRuns: scaled(2_000) },
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 64 }), fc.constantFrom(0, 1, 2, 3, 4), (bytes, format) => {
       if (bytes.length > 0) bytes[0] = format
       const decoded = decodeKvCommand(bytes)
@@ -153,8 +153,8 @@ test('limits hold on both sides', () => {
   })
 })
 
-test('records round-trip, and unknown formats are rejected', () => {
-  fc.assert(
+test('records round-trip, and unknown formats are rejected', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }), fc.uint8Array(), (revision, value) => {
       const record = encodeRecord(revision, value)
       assert.equal(recordRevision(record), revision)

@@ -19,8 +19,8 @@ function ingest(puts: Parameters<typeof blockOf>[0], rangeEpoch = 1): KvCommand 
   return { kind: 'ingest', rangeEpoch, block: blockOf(puts) }
 }
 
-test('blocks leave the same records, expiry index and state as batches of their puts', () => {
-  fc.assert(
+test('blocks leave the same records, expiry index and state as batches of their puts', async () => {
+  await fc.assert(
     fc.property(fc.array(sortedPuts, { minLength: 1, maxLength: 4 }), (blocks) => {
       const [ingested, batched] = [new Host(), new Host()]
       for (const puts of blocks) {

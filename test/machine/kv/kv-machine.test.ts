@@ -238,8 +238,8 @@ test('split copies the counter, merge continues from the larger one', () => {
   })
 })
 
-test('the saved state restores the machine, and invalid bytes are rejected', () => {
-  fc.assert(
+test('the saved state restores the machine, and invalid bytes are rejected', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }), (revision) => {
       const restored = KvMachine.restore(new KvMachine(SHARD, revision).save(), SHARD)
       assert.ok(restored instanceof KvMachine)
@@ -307,7 +307,7 @@ function shown(result: KvResult): unknown {
   })
 }
 
-test('random histories agree with a simple model, and revisions of a key only grow', () => {
+test('random histories agree with a simple model, and revisions of a key only grow', async () => {
   const commands = fc.array(
     fc.record({
       kind: fc.constant('operations' as const),
@@ -317,7 +317,7 @@ test('random histories agree with a simple model, and revisions of a key only gr
     }),
     { maxLength: 30 },
   )
-  fc.assert(
+  await fc.assert(
     fc.property(commands, (history) => {
       const host = new Host()
       const records = new Map<string, { revision: number; value: string }>()

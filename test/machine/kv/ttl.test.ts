@@ -197,7 +197,7 @@ test('the maximum TTL is encodable', () => {
   assert.equal(host.dueMs('a'), 2 ** 48 - 1)
 })
 
-test('property: keys expire when due, never early, and are always indexed', () => {
+test('property: keys expire when due, never early, and are always indexed', async () => {
   const keys = fc.constantFrom('a', 'b', 'c')
   const step = fc.oneof(
     fc.record({
@@ -206,7 +206,7 @@ test('property: keys expire when due, never early, and are always indexed', () =
     }),
     fc.record({ isExpiry: fc.constant(true) }),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(step, fc.integer({ min: 1, max: 40_000 })), { maxLength: 40 }), (history) => {
       const host = new Host()
       let nowMs = 1

@@ -143,7 +143,7 @@ test('a state without a settings history is accepted', () => {
   assert.deepEqual(restored.configHistory, [])
 })
 
-test('the saved state brings back the machine, and the same history gives the same bytes', () => {
+test('the saved state brings back the machine, and the same history gives the same bytes', async () => {
   const step: fc.Arbitrary<PlacementCommand> = fc.oneof(
     fc.record({ kind: fc.constant('allocate-ids' as const), count: fc.integer({ min: 1, max: 9 }) }),
     fc.record({ kind: fc.constant('note-time' as const), ms: fc.nat() }),
@@ -165,7 +165,7 @@ test('the saved state brings back the machine, and the same history gives the sa
       }),
     ),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 20 }), fc.nat(20), (steps, restartAt) => {
       const steady = founded()
       let restarted = founded()
@@ -195,7 +195,7 @@ function steadyBytesOf(machine: PlacementMachine): Uint8Array {
   return saved
 }
 
-test('damaged commands and states give a reason or a working machine, never an exception', () => {
+test('damaged commands and states give a reason or a working machine, never an exception', async () => {
   const commands = [
     encodePlacementCommand({ kind: 'change', change: bootstrap }),
     encodePlacementCommand({ kind: 'allocate-ids', count: 5 }),
@@ -207,7 +207,7 @@ test('damaged commands and states give a reason or a working machine, never an e
     for (const [at, byte] of changes) copy[at % copy.length] = byte
     return copy
   }
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(...commands), damage, (bytes, changes) => {
       const machine = new PlacementMachine()
       machine.apply(damaged(bytes, changes))
@@ -216,7 +216,7 @@ test('damaged commands and states give a reason or a working machine, never an e
     { numRuns: scaled(1_500) },
   )
   const saved = founded().save()
-  fc.assert(
+  await fc.assert(
     fc.property(damage, (changes) => {
       const restored = PlacementMachine.restore(damaged(saved, changes))
       if (restored instanceof PlacementMachine) restored.apply(commands[1] as Uint8Array)

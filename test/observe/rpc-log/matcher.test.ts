@@ -117,7 +117,7 @@ class PlainMatcher {
   }
 }
 
-test('matches the reference model for any interleaving', () => {
+test('matches the reference model for any interleaving', async () => {
   const message = fc.record({
     kind: fc.constantFrom<number>(RequestVote, AppendEntries, Heartbeat, InstallSnapshot, RequestVoteReply),
     reply: fc.constantFrom<number>(AppendEntriesReply, HeartbeatReply),
@@ -128,7 +128,7 @@ test('matches the reference model for any interleaving', () => {
     entries: fc.nat(3),
     failed: fc.boolean(),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(message, { maxLength: 120 }), (messages) => {
       const plain = new PlainMatcher()
       const ended: string[] = []

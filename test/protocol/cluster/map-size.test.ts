@@ -52,9 +52,9 @@ const shard = fc.record<Shard>({
   replicas: fc.uniqueArray(replica, { minLength: 1, maxLength: 9, selector: (one) => one.store }),
 })
 
-test('property: the size of all shards is what writing them takes, after any history', () => {
+test('property: the size of all shards is what writing them takes, after any history', async () => {
   const shards = fc.uniqueArray(shard, { maxLength: 40, selector: ({ id }) => id })
-  fc.assert(
+  await fc.assert(
     fc.property(shards, shards, (first, second) => {
       const index = indexOf(first)
       // Some are changed, some are new, and those that are gone are taken out.

@@ -8,8 +8,8 @@ import { membership, message, snapshotMessage, u48 } from '../../support/builder
 import { scaled } from '../../support/scale.ts'
 import { hex, plain } from '../plain.ts'
 
-test('every message round-trips, also from the middle of a frame', () => {
-  fc.assert(
+test('every message round-trips, also from the middle of a frame', async () => {
+  await fc.assert(
     fc.property(u48, message, (group, original) => {
       const bytes = encodeRaftMessage(group, original)
       const frame = new Uint8Array(bytes.length + 9)
@@ -77,8 +77,8 @@ test('the encoding matches the golden bytes', () => {
   for (const [message, bytes] of expected) assert.equal(hex(encodeRaftMessage(7, message)), bytes)
 })
 
-test('every message cut short or made longer is refused', () => {
-  fc.assert(
+test('every message cut short or made longer is refused', async () => {
+  await fc.assert(
     fc.property(message, (original) => {
       const bytes = encodeRaftMessage(1, original)
       for (let length = 0; length < bytes.length; length++)
@@ -89,12 +89,12 @@ test('every message cut short or made longer is refused', () => {
   )
 })
 
-test('corrupt or random inputs give a canonical message or an error', () => {
+test('corrupt or random inputs give a canonical message or an error', async () => {
   const check = (bytes: Uint8Array): void => {
     const decoded = decodeRaftMessage(bytes)
     if (decoded.ok) assert.equal(hex(encodeRaftMessage(decoded.value.group, decoded.value.message)), hex(bytes))
   }
-  fc.assert(
+  await fc.assert(
     fc.property(message, fc.nat(), fc.integer({ min: 0, max: 255 }), (original, at, byte) => {
       const bytes = Buffer.from(encodeRaftMessage(1, original))
       bytes[at % bytes.length] = byte
@@ -102,7 +102,7 @@ test('corrupt or random inputs give a canonical message or an error', () => {
     }),
     { numRuns: scaled(3_000) },
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 80 }), fc.integer({ min: 0, max: 15 }), (bytes, type) => {
       if (bytes.length > 0) bytes[0] = 1
       if (bytes.length > 1) bytes[1] = type
@@ -138,8 +138,8 @@ test('newer formats and types are refused by name', () => {
   assert.deepEqual(decodeRaftMessage(bytes), { ok: false, error: { message: 'Raft message of unknown type 14' } })
 })
 
-test('memberships round-trip, and unsorted lists are rejected', () => {
-  fc.assert(
+test('memberships round-trip, and unsorted lists are rejected', async () => {
+  await fc.assert(
     fc.property(membership, (original) => {
       const decoded = decodeRaftMessage(encodeRaftMessage(7, snapshotMessage(original)))
       assert.ok(decoded.ok)

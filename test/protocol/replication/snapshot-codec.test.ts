@@ -33,8 +33,8 @@ const item: fc.Arbitrary<SnapshotItem> = fc.oneof(
   }),
 )
 
-test('every item round-trips', () => {
-  fc.assert(
+test('every item round-trips', async () => {
+  await fc.assert(
     fc.property(item, (original) => {
       assert.deepEqual(plain(decodeSnapshotItem(encodeSnapshotItem(original))), plain(original))
     }),
@@ -50,14 +50,14 @@ test('the encoding matches the golden bytes', () => {
   assert.equal(hex(encodeSnapshotItem({ kind: 'aborted', transfer: 3, reason: 'no' })), '930503a26e6f')
 })
 
-test('damaged or random inputs give an item or undefined', () => {
+test('damaged or random inputs give an item or undefined', async () => {
   const check = (bytes: Uint8Array): void => {
     const decoded = decodeSnapshotItem(bytes)
     if (decoded !== undefined) {
       assert.deepEqual(plain(decodeSnapshotItem(encodeSnapshotItem(decoded))), plain(decoded))
     }
   }
-  fc.assert(
+  await fc.assert(
     fc.property(item, fc.nat(), fc.integer({ min: 0, max: 255 }), (original, at, byte) => {
       const bytes = Buffer.from(encodeSnapshotItem(original))
       bytes[at % bytes.length] = byte
@@ -65,7 +65,7 @@ test('damaged or random inputs give an item or undefined', () => {
     }),
     { numRuns: scaled(1_000) },
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => check(bytes)),
     { numRuns: scaled(1_000) },
   )

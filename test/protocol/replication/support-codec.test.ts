@@ -6,8 +6,8 @@ import { decodeSupportItem, encodeSupportItem } from '../../../src/protocol/inde
 import { supportItem } from '../../support/builders/protocol-arbitraries.ts'
 import { hex, plain } from '../plain.ts'
 
-test('every item round-trips', () => {
-  fc.assert(
+test('every item round-trips', async () => {
+  await fc.assert(
     fc.property(supportItem, (item) => {
       assert.deepEqual(decodeSupportItem(encodeSupportItem(item)), plain(item))
     }),

@@ -34,8 +34,8 @@ const positions: fc.Arbitrary<Positions> = fc
 const isInside = (at: { start: string; end: string | undefined }, name: string): boolean =>
   name >= at.start && (at.end === undefined || name < at.end)
 
-test('positions act as one revision per key and stay minimal', () => {
-  fc.assert(
+test('positions act as one revision per key and stay minimal', async () => {
+  await fc.assert(
     fc.property(positions, span, fc.integer({ min: 0, max: 30 }), (before, at, revision) => {
       const raised = raiseWithin(before, at, revision, 'g')
       const doubled = changeWithin(before, at, (each) => each * 2 + 1, 'g')
@@ -57,8 +57,8 @@ test('positions act as one revision per key and stay minimal', () => {
   )
 })
 
-test('consecutive changes round-trip and can be skipped without decoding', () => {
-  fc.assert(
+test('consecutive changes round-trip and can be skipped without decoding', async () => {
+  await fc.assert(
     fc.property(fc.array(change, { maxLength: 5 }), (changes) => {
       const pieces = changes.map(encodeChange)
       const bytes = Buffer.concat(pieces)

@@ -10,14 +10,14 @@ function found(index: InterestIndex<KeySpan>, key: string): KeySpan[] {
   return spans
 }
 
-test('after any additions and removals, a key finds exactly the spans that contain it', () => {
+test('after any additions and removals, a key finds exactly the spans that contain it', async () => {
   const keys = ['', 'a', 'a\0', 'ab', 'b', 'b\0', 'c', 'd', 'e', 'f', '\xff']
   const key = fc.constantFrom(...keys)
   const span = fc
     .record({ start: key, end: fc.option(key, { nil: undefined }) })
     .filter(({ start, end }) => end === undefined || start < end)
   const steps = fc.array(fc.oneof(span, span, fc.nat()), { maxLength: 80, size: 'max' })
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (all) => {
       const index = new InterestIndex<KeySpan>()
       const model: KeySpan[] = []

@@ -79,7 +79,7 @@ const scalar: fc.Arbitrary<Scalar> = fc.oneof(
   fc.string({ unit: fc.oneof(edge, codePoint), maxLength: 4 }),
 )
 
-test('entries are printable text that sorts by the fields, and then by id', () => {
+test('entries are printable text that sorts by the fields, and then by id', async () => {
   const layout = new Layout('things', 0)
   const index = { name: 'i', fields: ['a', 'b'], unique: false, generation: 'g', ready: true }
   const lists = [
@@ -99,5 +99,5 @@ test('entries are printable text that sorts by the fields, and then by id', () =
       assert.equal(order, compareTuples(rows[i - 1] ?? [], rows[i] ?? []))
     }
   })
-  fc.assert(property, { numRuns: scaled(300) })
+  await fc.assert(property, { numRuns: scaled(300) })
 })

@@ -99,7 +99,7 @@ test('a read is asked again where no answer comes, and a lost snapshot stays los
   assert.equal(reads, 3, 'nobody is asked for what is lost')
 })
 
-test('a snapshot id encodes its stores, and invalid ids are rejected', () => {
+test('a snapshot id encodes its stores, and invalid ids are rejected', async () => {
   const views = fc.array(
     fc.record({
       store: fc.stringMatching(/^[a-z0-9-]{1,64}$/),
@@ -107,7 +107,7 @@ test('a snapshot id encodes its stores, and invalid ids are rejected', () => {
     }),
     { minLength: 1, maxLength: 20 },
   )
-  fc.assert(
+  await fc.assert(
     fc.property(views, (list) =>
       assert.deepEqual(
         decodeSnapshotId(encodeSnapshotId(list)),

@@ -71,9 +71,9 @@ test('progress events are staggered again after a process pause', async () => {
   })
 })
 
-test('the schedule returns each item once, at most one step early and never late', () => {
+test('the schedule returns each item once, at most one step early and never late', async () => {
   const STEP_MS = 250
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.record({ dueMs: fc.nat(20_000), leaves: fc.boolean() })), (items) => {
       const timetable = new Timetable<number>(STEP_MS)
       const steps = items.map(({ dueMs }, item) => timetable.put(item, dueMs))

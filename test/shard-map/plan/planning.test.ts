@@ -32,8 +32,8 @@ test('typical keys spread over most of the eight initial shards', () => {
   assert.equal(shardsMet('0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz'), 8)
 })
 
-test('a bootstrap plan is valid, balanced and independent of store order', () => {
-  fc.assert(
+test('a bootstrap plan is valid, balanced and independent of store order', async () => {
+  await fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 7 }),
       fc.integer({ min: 1, max: 5 }),
@@ -105,8 +105,8 @@ const world = fc
     return { stores: stores.map((s, i) => ({ ...s, id: ids[i] as string })), shards: led, tolerance }
   })
 
-test('a leader plan converges without reversals, whatever the batch size', () => {
-  fc.assert(
+test('a leader plan converges without reversals, whatever the batch size', async () => {
+  await fc.assert(
     fc.property(world, fc.integer({ min: 1, max: 5 }), (input, transfersMax) => {
       let shards: readonly LedShard[] = input.shards
       const seen = new Set<string>()
@@ -140,8 +140,8 @@ test('a leader plan converges without reversals, whatever the batch size', () =>
   )
 })
 
-test('leader counts of identical stores end within one plus twice the tolerance of each other', () => {
-  fc.assert(
+test('leader counts of identical stores end within one plus twice the tolerance of each other', async () => {
+  await fc.assert(
     fc.property(
       fc.integer({ min: 2, max: 5 }),
       fc.array(fc.nat(4), { maxLength: 60 }),

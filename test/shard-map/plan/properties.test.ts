@@ -109,8 +109,8 @@ function judge(model: ModelCluster, operator: PlannedOperator): void {
   }
 }
 
-test('planning converges, preserves all invariants and completes all feasible work', () => {
-  fc.assert(
+test('planning converges, preserves all invariants and completes all feasible work', async () => {
+  await fc.assert(
     fc.property(anyCluster, (words) => {
       const model = make(words)
       const started: PlannedOperator[] = []
@@ -131,8 +131,8 @@ test('planning converges, preserves all invariants and completes all feasible wo
   )
 })
 
-test('planning is deterministic and leaves the index unchanged', () => {
-  fc.assert(
+test('planning is deterministic and leaves the index unchanged', async () => {
+  await fc.assert(
     fc.property(anyCluster, fc.nat(50), (words, round) => {
       const [a, b] = [make(words), make(words)]
       const clock = { nowMs: 10_000_000, round }
@@ -144,8 +144,8 @@ test('planning is deterministic and leaves the index unchanged', () => {
   )
 })
 
-test('an incrementally updated index equals a rebuilt one', () => {
-  fc.assert(
+test('an incrementally updated index equals a rebuilt one', async () => {
+  await fc.assert(
     fc.property(anyCluster, (words) => {
       const model = make(words)
       settle(model)
@@ -172,8 +172,8 @@ test('an incrementally updated index equals a rebuilt one', () => {
   )
 })
 
-test('identical stores end within the tolerance for replicas and leaders, with few repeated moves', () => {
-  fc.assert(
+test('identical stores end within the tolerance for replicas and leaders, with few repeated moves', async () => {
+  await fc.assert(
     fc.property(
       fc.integer({ min: 4, max: 9 }),
       fc.array(fc.uniqueArray(fc.nat(8), { minLength: 3, maxLength: 3 }), { minLength: 1, maxLength: 60 }),

@@ -31,8 +31,8 @@ function sideRow(owner: DataKey, kind = 1, id = ''): DataKey {
 
 const has = (row: DataKey, { start, end }: KeyRange): boolean => row >= start && (end === undefined || row < end)
 
-test('a metadata row is in a range exactly if its key is', () => {
-  fc.assert(
+test('a metadata row is in a range exactly if its key is', async () => {
+  await fc.assert(
     fc.property(key, kind, bound, range, (owner, kind, id, range) => {
       const row = sideRow(owner, kind, id)
       assert.equal(has(row, metadataRowsOf(range)), has(owner, range))
@@ -44,9 +44,9 @@ test('a metadata row is in a range exactly if its key is', () => {
   )
 })
 
-test('expiry index entries are ordered by time and belong to their key’s range', () => {
+test('expiry index entries are ordered by time and belong to their key’s range', async () => {
   const moment = fc.oneof(fc.nat(), fc.integer({ min: 0, max: 2 ** 48 - 1 }))
-  fc.assert(
+  await fc.assert(
     fc.property(key, fc.boolean(), moment, moment, range, (owner, isBeside, dueMs, otherMs, range) => {
       const key = isBeside ? sideRow(owner, 2, owner) : owner
       const row = expiryRowKey(dueMs, key)
@@ -60,7 +60,7 @@ test('expiry index entries are ordered by time and belong to their key’s range
   )
 })
 
-test('a lost engine range maps to at least the affected user keys', () => {
+test('a lost engine range maps to at least the affected user keys', async () => {
   const row = fc.oneof(
     key,
     key.map((owner) => sideRow(owner)),
@@ -69,7 +69,7 @@ test('a lost engine range maps to at least the affected user keys', () => {
   )
   const ownerOf = (row: DataKey): DataKey | undefined =>
     row < '\u0100' ? row : row >= '\u0101' ? ownerOfRow(readExpiryRowKey(row).key) : undefined
-  fc.assert(
+  await fc.assert(
     fc.property(row, row, row, (a, b, c) => {
       const [first, middle, last] = [a, b, c].sort() as [DataKey, DataKey, DataKey]
       const part = userPart({ start: engineKey(first), end: `${engineKey(last)}\0` })

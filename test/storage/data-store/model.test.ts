@@ -225,7 +225,7 @@ class Pair {
 
 test('every read agrees with a sorted map, across flushes, crashes and destructions', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { minLength: 30, maxLength: 80, size: 'max' }), async (steps) => {
+    fc.property(fc.array(step, { minLength: 30, maxLength: 80, size: 'max' }), async (steps) => {
       const pair = new Pair()
       await pair.open()
       const everything: ScanOptions = {
@@ -257,8 +257,8 @@ test('every read agrees with a sorted map, across flushes, crashes and destructi
   )
 })
 
-test('the lazily sorted keys of the overlay are sorted, complete, and few runs', () => {
-  fc.assert(
+test('the lazily sorted keys of the overlay are sorted, complete, and few runs', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.integer({ min: 1, max: 900 }), { minLength: 1, maxLength: 12 }),
       fc.boolean(),

@@ -246,37 +246,32 @@ async function snapshotOf(group: number, round: number): Promise<Uint8Array[]> {
 test('after any lost batch, a group is consistent or reported as corrupt', async () => {
   let named = 0
   await fc.assert(
-    fc.asyncProperty(
-      fc.array(step, { minLength: 3, maxLength: 9 }),
-      fc.nat(),
-      fc.nat(3),
-      async (steps, where, more) => {
-        const disk = new MemoryDisk({ losableWrites: 100 })
-        const before = await openStore({ kind: 'memory', disk })
-        const history = new History(before)
-        // The write that says what the engine is comes first, and is not at stake here.
-        const first = disk.losable
-        for (const each of steps) await history.play(each)
-        await before.close()
-        const writes = disk.losable - first
-        disk.loseWrites(first + (where % writes), 1 + more)
-        const store = await openStore({ kind: 'memory', disk }).catch((error: unknown) => {
-          assert.ok(error instanceof DataStoreError, String(error))
-          throw error
-        })
-        const damaged = new Set(store.damaged().map((each) => each.group))
-        named += damaged.size
-        for (const each of [1, 2, 3]) {
-          if (damaged.has(each)) continue
-          const page = await store.scan({ ...PAGE, ...rangeOf(each), keysOnly: false })
-          const found = Object.fromEntries(page.items.map(({ key, value }) => [key, text(value)]))
-          const state = text(store.state(each))
-          const round = Number(state)
-          assert.deepEqual(found, state === undefined || state === 'gone' ? {} : keysAt(each, round), `group ${each}`)
-        }
-        await store.close()
-      },
-    ),
+    fc.property(fc.array(step, { minLength: 3, maxLength: 9 }), fc.nat(), fc.nat(3), async (steps, where, more) => {
+      const disk = new MemoryDisk({ losableWrites: 100 })
+      const before = await openStore({ kind: 'memory', disk })
+      const history = new History(before)
+      // The write that says what the engine is comes first, and is not at stake here.
+      const first = disk.losable
+      for (const each of steps) await history.play(each)
+      await before.close()
+      const writes = disk.losable - first
+      disk.loseWrites(first + (where % writes), 1 + more)
+      const store = await openStore({ kind: 'memory', disk }).catch((error: unknown) => {
+        assert.ok(error instanceof DataStoreError, String(error))
+        throw error
+      })
+      const damaged = new Set(store.damaged().map((each) => each.group))
+      named += damaged.size
+      for (const each of [1, 2, 3]) {
+        if (damaged.has(each)) continue
+        const page = await store.scan({ ...PAGE, ...rangeOf(each), keysOnly: false })
+        const found = Object.fromEntries(page.items.map(({ key, value }) => [key, text(value)]))
+        const state = text(store.state(each))
+        const round = Number(state)
+        assert.deepEqual(found, state === undefined || state === 'gone' ? {} : keysAt(each, round), `group ${each}`)
+      }
+      await store.close()
+    }),
     {
       numRuns: 30 + scaled(50),
       examples: [

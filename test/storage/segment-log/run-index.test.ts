@@ -41,8 +41,8 @@ function rowsOf(index: RunIndex): Run[] {
   return Array.from({ length: index.length }, (_, i) => index.at(i))
 }
 
-test('runs that are pushed, overlaid and cut hold for each entry what was put there last', () => {
-  fc.assert(
+test('runs that are pushed, overlaid and cut hold for each entry what was put there last', async () => {
+  await fc.assert(
     fc.property(fc.array(stepArbitrary, { maxLength: 40 }), (steps) => {
       const index = new RunIndex()
       const placeOf = new Map<number, number>()

@@ -107,8 +107,8 @@ test('logs keep the entries of absent members until the disk is close to its res
   assert.deepEqual(planAt(99, 1), [true, true])
 })
 
-test('until the index is pruned, its live entries outnumber those that may be stale', () => {
-  fc.assert(
+test('until the index is pruned, its live entries outnumber those that may be stale', async () => {
+  await fc.assert(
     fc.property(fc.nat(1_000), fc.nat(1_000), fc.nat(1_000), (kept, added, removed) => {
       const { prunesIndex } = planSpace({ disk: undefined, index: { kept, added, removed, sincePassMs: 5_000 } })
       // At worst, each added entry has replaced a live one, and each removed entry was live.

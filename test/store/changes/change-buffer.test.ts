@@ -201,11 +201,11 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('restart' as const), at: fc.nat(7) }) },
 )
 
-test('across splits and merges, a reader sees each change exactly once or is told of compaction', () => {
+test('across splits and merges, a reader sees each change exactly once or is told of compaction', async () => {
   let served = 0
   let refused = 0
   let servedByTracking = 0
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(step, { minLength: 30, maxLength: 200 }),
       fc.constantFrom(12_000, 1 << 20),

@@ -110,9 +110,9 @@ test('the split key is the shortest one near the middle', async () => {
   assert.equal(await splitKeyOf([`c/ann/${tail}/1${'x'.repeat(30)}`, `c/ann/${tail}/2`, 'd']), `c/ann/${tail}/2`)
 })
 
-test('a separator lies between its keys, is text if they are, and has no shorter alternative', () => {
+test('a separator lies between its keys, is text if they are, and has no shorter alternative', async () => {
   const text = fc.string({ unit: fc.constantFrom('a', 'b', 'é', 'è', '€', '₭', '😀', '😁'), maxLength: 5 })
-  fc.assert(
+  await fc.assert(
     fc.property(text, text, (one, other) => {
       fc.pre(one !== other)
       const [lower = '', upper = ''] = [keyFromText(one), keyFromText(other)].sort()
@@ -127,7 +127,7 @@ test('a separator lies between its keys, is text if they are, and has no shorter
 test('a small range is halved to within its largest record', async () => {
   const record = fc.record({ key: fc.string({ maxLength: 6, unit: 'binary-ascii' }), bytes: fc.nat(2_000) })
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.uniqueArray(record, { minLength: 2, maxLength: 40, selector: ({ key }) => key }),
       async (records) => {
         const store = await openStore({ kind: 'memory', disk: new MemoryDisk() })

@@ -25,11 +25,7 @@ const COMMANDS: Record<string, () => unknown> = {
   // The new program reads the next command.
   execve: () => {
     writeSync(1, 'ok\n')
-    Reflect.get(process, 'execve')(
-      process.execPath,
-      [process.execPath, ...process.execArgv, ...process.argv.slice(1)],
-      process.env,
-    )
+    process.execve?.(process.execPath, [process.execPath, ...process.execArgv, ...process.argv.slice(1)], process.env)
   },
   close: () => db.close(),
 }

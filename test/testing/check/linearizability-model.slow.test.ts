@@ -139,9 +139,9 @@ const STEPS_OF_HUNDREDS_MAX = 100_000
 
 for (const sharedValues of [false, true]) {
   const values = sharedValues ? 'values that are written more than once' : 'values that are each written once'
-  test(`agrees with the definition on small histories with ${values}`, () => {
+  test(`agrees with the definition on small histories with ${values}`, async () => {
     const counts = { accepted: 0, refused: 0 }
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(PLAN, { minLength: 1, maxLength: 5 }), fc.option(LIE), (plans, change) => {
         const history = answersOf(plans, sharedValues)
         compare(change === null ? history : lie(history, change), counts)
@@ -152,9 +152,9 @@ for (const sharedValues of [false, true]) {
   })
 }
 
-test('agrees with the definition where most answers of writes are lost', () => {
+test('agrees with the definition where most answers of writes are lost', async () => {
   const counts = { accepted: 0, refused: 0 }
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(plan(5), { minLength: 3, maxLength: OPERATIONS_MAX }), LIE, (plans, change) => {
       compare(lie(answersOf(plans, false), change), counts)
     }),
@@ -163,7 +163,7 @@ test('agrees with the definition where most answers of writes are lost', () => {
   provesSomething(counts, RUNS)
 })
 
-test('agrees with the definition on batches', () => {
+test('agrees with the definition on batches', async () => {
   const counts = { accepted: 0, refused: 0 }
   const batched = fc.record({
     plans: fc.array(PLAN, { minLength: 2, maxLength: 5 }),
@@ -171,7 +171,7 @@ test('agrees with the definition on batches', () => {
     change: fc.option(LIE),
     members: fc.integer({ min: 2, max: 3 }),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(batched, ({ plans, atomic, change, members }) => {
       const [first] = plans
       if (first === undefined) return
@@ -203,8 +203,8 @@ test('agrees with the definition on batches', () => {
   provesSomething(counts, RUNS)
 })
 
-test('long histories of a correct register always pass', () => {
-  fc.assert(
+test('long histories of a correct register always pass', async () => {
+  await fc.assert(
     fc.property(fc.array(PLAN, { minLength: 20, maxLength: 60 }), fc.boolean(), (plans, sharedValues) => {
       const spread = plans.map((plan, index) => ({ ...plan, at: plan.at + index * 2 }))
       const verdict = checkLinearizable(answersOf(spread, sharedValues))
@@ -214,8 +214,8 @@ test('long histories of a correct register always pass', () => {
   )
 })
 
-test('hundreds of operations on one key whose answers were mostly lost are explained in a few steps', () => {
-  fc.assert(
+test('hundreds of operations on one key whose answers were mostly lost are explained in a few steps', async () => {
+  await fc.assert(
     fc.property(fc.array(plan(4), { minLength: 200, maxLength: 300, size: 'max' }), (plans) => {
       const spread = plans.map((each, index) => ({ ...each, at: each.at + index * 2 }))
       const verdict = checkLinearizable(answersOf(spread, false), { stepsMax: STEPS_OF_HUNDREDS_MAX })

@@ -329,8 +329,8 @@ function play(random: SeededRandom, count: number, keys: number, lengthMax: numb
   return history
 }
 
-test('any serially executed history passes', () => {
-  fc.assert(
+test('any serially executed history passes', async () => {
+  await fc.assert(
     fc.property(fc.nat(), fc.integer({ min: 1, max: 6 }), (seed, keys) => {
       const verdict = checkTransactions(play(new SeededRandom(seed, 'transactions'), 60, keys, 20))
       assert(verdict.ok, verdict.ok ? '' : verdict.reason)

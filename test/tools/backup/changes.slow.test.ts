@@ -66,7 +66,7 @@ async function backUp(folder: string, before: readonly string[], now: readonly s
 test('the delta has one entry per changed key, and reproduces the snapshot', async (t) => {
   const folder = newFolder(t)
   await fc.assert(
-    fc.asyncProperty(CHOICES, CHOICES, fc.nat(KEYS.length), async (before, now, done) => {
+    fc.property(CHOICES, CHOICES, fc.nat(KEYS.length), async (before, now, done) => {
       const { base, lines, changes } = await backUp(folder, linesOf(before), linesOf(now), done)
       assert.equal(lines.length, now.filter((choice, i) => choice !== before[i]).length)
       assert.deepEqual(await all(mergedLines(new FolderStorage(folder), base, changes)), linesOf(now))

@@ -37,7 +37,7 @@ function lines(shell: 'shell' | 'manager', ...script: readonly string[]): Promis
   return run(['-e', gateway.endpoint, shell], { stdin: script.join('\n') })
 }
 
-test('splits arguments with shell quoting rules', () => {
+test('splits arguments with shell quoting rules', async () => {
   const split = (line: string): unknown => {
     const result = splitWords(line)
     return result.ok ? result.words : result.reason
@@ -46,7 +46,7 @@ test('splits arguments with shell quoting rules', () => {
   assert.deepEqual(split(`x'y'"z"`), ['xyz'])
   assert.equal(splitWords(`get 'a`).ok, false)
   assert.equal(splitWords('get \\').ok, false)
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.string({ unit: 'binary' })), (words) => {
       const quoted = words.map((word) => `'${word.replaceAll("'", `'"'"'`)}'`).join(' ')
       assert.deepEqual(splitWords(quoted), { ok: true, words })

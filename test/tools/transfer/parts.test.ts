@@ -55,9 +55,9 @@ test('a scan can resume after a key of the maximum length', () => {
   ])
 })
 
-test('a revision floor exceeds every revision issued since an earlier floor', () => {
+test('a revision floor exceeds every revision issued since an earlier floor', async () => {
   const time = fc.integer({ min: Date.UTC(2026, 0), max: Date.UTC(2150, 0) })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat({ max: 2 ** 45 }), time, fc.integer({ min: 1, max: 1e11 }), (known, wallMs, laterMs) => {
       const issued = revisionFloor(known, wallMs) + 999 * laterMs
       const floor = revisionFloor(known, wallMs + laterMs)

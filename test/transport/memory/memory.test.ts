@@ -338,8 +338,8 @@ describe('memory transport', () => {
     assert.equal(timers, 0)
   })
 
-  it('delivers in order, at most once and reproducibly under loss, delay and duplication', () => {
-    fc.assert(
+  it('delivers in order, at most once and reproducibly under loss, delay and duplication', async () => {
+    await fc.assert(
       fc.property(
         fc.record({
           seed: fc.integer({ min: 1, max: 1_000_000 }),

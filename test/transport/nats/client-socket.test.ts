@@ -85,7 +85,7 @@ test('messages arrive whole, once and in order for any chunking', async (t) => {
       messages.map(({ payload }) => Buffer.from(payload).toString('hex')),
     )
   }
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.array(MESSAGE, { minLength: 1, maxLength: 8 }),
     fc.array(fc.integer({ min: 1, max: 60 }), { maxLength: 12 }),
     run,

@@ -69,7 +69,7 @@ export function rocksError(error: unknown, action: string): DataStoreError {
 export function bindingUnavailable(
   reason: string,
   cause?: unknown,
-  hint = 'run: npm install rocksdb-native@3.18',
+  hint = 'run: npm install rocksdb-native@3.21',
 ): DataStoreError {
   const text = `the engine 'rocksdb' is unavailable: ${reason}; ${hint}`
   return new DataStoreError('ENGINE_UNAVAILABLE', text, { cause })

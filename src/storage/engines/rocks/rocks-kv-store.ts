@@ -26,7 +26,7 @@ const OPTIONS = {
   writeBufferSize: 16 * 1024 * 1024,
   maxBackgroundJobs: 2,
   maxOpenFiles: 1_000,
-  // The binding's block cache has a fixed size, which pinned indexes would fill.
+  // The binding's block cache is small, which pinned indexes would fill.
   tableCacheIndexAndFilterBlocks: false,
 }
 

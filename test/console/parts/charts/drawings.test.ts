@@ -34,7 +34,7 @@ test('a chart has a round maximum and leaves gaps for missing data', () => {
   )
 })
 
-test('a time axis has ticks at round times, with room for labels', () => {
+test('a time axis has ticks at round times, with room for labels', async () => {
   const words = (from: string, to: string): string[] =>
     ticksOf({ fromMs: Date.parse(`${from}Z`), toMs: Date.parse(`${to}Z`) }).map((tick) => tick.label)
   assert.deepEqual(words('2026-03-03T12:00:01', '2026-03-03T12:00:11'), ['12:00:05', '12:00:10'])
@@ -44,7 +44,7 @@ test('a time axis has ticks at round times, with room for labels', () => {
   assert.deepEqual(ticksOf({ fromMs: 5, toMs: 5 }), [])
   const year = 365 * 24 * 3_600_000
   const from = fc.integer({ min: START_MS - year, max: START_MS + year })
-  fc.assert(
+  await fc.assert(
     fc.property(from, fc.integer({ min: 4_000, max: year }), (fromMs, lengthMs) => {
       const ticks = ticksOf({ fromMs, toMs: fromMs + lengthMs })
       assert.ok(ticks.length >= 1 && ticks.length <= 5, `${ticks.length} marks`)
@@ -100,7 +100,7 @@ test('a sequence diagram contains exactly one election', () => {
   assert.equal(sequenceOf(9, events, calls, []), undefined)
 })
 
-test('the heat map viewport stays in bounds', () => {
+test('the heat map viewport stays in bounds', async () => {
   const grid = new HeatGrid(heatmapAnswer(START_MS))
   assert.deepEqual(grid.whole, { fromStep: 0, toStep: 120, fromRow: 0, toRow: 48 })
   assert.equal(grid.start(0), '')
@@ -110,7 +110,7 @@ test('the heat map viewport stays in bounds', () => {
   assert.equal(grid.value('both', { step: 3, row: 9 }), Number(reads) + Number(writes))
   assert.equal(grid.stepMs(120), START_MS)
   const cell = fc.record({ step: fc.nat(119), row: fc.nat(47) })
-  fc.assert(
+  await fc.assert(
     fc.property(cell, cell, cell, (a, b, at) => {
       const window = clamped(between(a, b), grid.whole)
       assert.deepEqual(window, between(a, b))
@@ -130,13 +130,13 @@ test('the heat map viewport stays in bounds', () => {
   assert.equal(intensity(0, 0), 0)
 })
 
-test('a heat map link restores its viewport after the map has grown', () => {
+test('a heat map link restores its viewport after the map has grown', async () => {
   const grid = new HeatGrid(heatmapAnswer(START_MS))
   const later = new HeatGrid(heatmapAnswer(START_MS + 150_000))
   const query = (parts: Readonly<Record<string, string | undefined>>): URLSearchParams =>
     routeOf(link('heatmap', '', parts)).query
   const cell = fc.record({ step: fc.nat(119), row: fc.nat(47) })
-  fc.assert(
+  await fc.assert(
     fc.property(cell, cell, cell, (a, b, chosen) => {
       const window = between(a, b)
       const named = query({ ...windowQuery(grid, window), ...cellQuery(grid, chosen) })

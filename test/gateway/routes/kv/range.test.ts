@@ -137,7 +137,7 @@ test('a cursor of another query is 400', async (t) => {
 test('concatenated pages equal the range, in both directions and for any limit', async (t) => {
   const h = await startHarness(t)
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.uniqueArray(
         fc.string({ minLength: 1, maxLength: 3, unit: fc.constantFrom('a', 'g', 'n', 't', '\0', '\xff') }),
         { maxLength: 12 },

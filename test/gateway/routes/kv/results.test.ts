@@ -26,10 +26,10 @@ const result = fc
     ),
   )
 
-test(`direct serialisation equals JSON.stringify (seed ${TEST_SEED})`, () => {
+test(`direct serialisation equals JSON.stringify (seed ${TEST_SEED})`, async () => {
   const isSame = (results: KvOperationResult[]): void => {
     const document = results.map((each) => resultOf(each, 'json', 'id'))
     assert.equal(`[${listJson(results, resultJson, 'id')}]`, JSON.stringify(document))
   }
-  fc.assert(fc.property(fc.array(result), isSame), { seed: TEST_SEED, numRuns: 300 })
+  await fc.assert(fc.property(fc.array(result), isSame), { seed: TEST_SEED, numRuns: 300 })
 })

@@ -172,7 +172,7 @@ test('scans see earlier writes and depend only on the part that they consumed', 
   const some = fc.uniqueArray(key)
   let conflicts = 0
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       some,
       some,
       some,
@@ -219,7 +219,7 @@ test('scans see earlier writes and depend only on the part that they consumed', 
         assert.equal(now, isNoticed || !mine ? 'disturbed' : written.get(disturbed))
       },
     ),
-    { numRuns: 300, includeErrorInReport: true },
+    { numRuns: 300 },
   )
   assert.ok(conflicts > 20, `${conflicts} conflicts`)
 })

@@ -217,10 +217,10 @@ test('an idempotent command grows the data only if the wrapped one does', () => 
   assert.deepEqual([grows(write), grows({ ...write, operations: [del('a')] })], [true, false])
 })
 
-test('property: retries at any position do not change the result', () => {
+test('property: retries at any position do not change the result', async () => {
   const operations = fc.array(operationOn(fc.constantFrom('a', 'b', 'c')), { minLength: 1, maxLength: 4 })
   const requests = fc.array(fc.record({ operations, atomic: fc.boolean() }), { minLength: 1, maxLength: 12 })
-  fc.assert(
+  await fc.assert(
     fc.property(requests, fc.array(fc.nat(), { maxLength: 20 }), (requests, repeats) => {
       const plain = new Host()
       const host = new Host()

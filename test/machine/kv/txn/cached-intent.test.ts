@@ -56,9 +56,9 @@ function readsOf(host: Host, finish: KvCommand, wantsPrevious = false): number {
   return needs.keys.length + needs.heads.length
 }
 
-test('intents resolve identically with and without a restart', () => {
+test('intents resolve identically with and without a restart', async () => {
   const writes = fc.array(write, { minLength: 1, maxLength: 5 })
-  fc.assert(
+  await fc.assert(
     fc.property(writes, fc.subarray(KEYS), writes, fc.boolean(), (before, read, operations, isCommitted) => {
       const [running, restarted] = [false, true].map((restarts) => {
         const first = new Host()

@@ -41,8 +41,8 @@ function blocks({ keys, ranges }: LockSet, key: string, mode: LockMode): boolean
   return mode === 'write' && (keys.get(key) === 'read' || ranges.some((range) => has(range, key)))
 }
 
-test('lock conflicts are found for keys and ranges', () => {
-  fc.assert(
+test('lock conflicts are found for keys and ranges', async () => {
+  await fc.assert(
     fc.property(holds, fc.constantFrom(undefined, id('one')), range, (all, but, asked) => {
       const table = new LockTable(all)
       const others = all.filter(({ holder }) => holder.id !== but)
@@ -64,8 +64,8 @@ test('lock conflicts are found for keys and ranges', () => {
   )
 })
 
-test('the table round-trips, without released locks', () => {
-  fc.assert(
+test('the table round-trips, without released locks', async () => {
+  await fc.assert(
     fc.property(holds, (all) => {
       const bytes = encodeLockSets(all)
       assert.equal(
@@ -95,8 +95,8 @@ test('the table round-trips, without released locks', () => {
   )
 })
 
-test('a lock set has the same conflicts after a split and a merge', () => {
-  fc.assert(
+test('a lock set has the same conflicts after a split and a merge', async () => {
+  await fc.assert(
     fc.property(hold, bound, (hold, cut) => {
       const left = { start: '', end: cut }
       const right = { start: cut, end: undefined }

@@ -428,16 +428,20 @@ function keysOf({ checks, ranges, operations }: KvTransaction): string[] {
   return [...new Set([...checks, ...operations].map(({ key }) => key).concat(ranges.map(({ start }) => start)))]
 }
 
-test('property: every transaction applies atomically or not at all', () => {
+test('property: every transaction applies atomically or not at all', async () => {
   let committed = 0
-  fc.assert(
-    fc.property(fc.infiniteStream(fc.nat(1_000_000)), fc.integer({ min: 1, max: 120 }), (numbers, steps) => {
-      const story = new Story((below) => (numbers.next().value as number) % below)
-      for (const key of ['c', 'e', 'g']) story.cluster.split(key)
-      for (let step = 0; step < steps; step++) story.step()
-      story.end()
-      committed += story.committed
-    }),
+  await fc.assert(
+    fc.property(
+      fc.iterator(fc.nat(1_000_000), { minLength: Number.POSITIVE_INFINITY }),
+      fc.integer({ min: 1, max: 120 }),
+      (numbers, steps) => {
+        const story = new Story((below) => (numbers.next().value as number) % below)
+        for (const key of ['c', 'e', 'g']) story.cluster.split(key)
+        for (let step = 0; step < steps; step++) story.step()
+        story.end()
+        committed += story.committed
+      },
+    ),
     { numRuns: 200 + scaled(150) },
   )
   assert.ok(committed > scaled(50), `${committed} transactions were committed`)

@@ -267,7 +267,7 @@ type Step =
   | { readonly who: number; readonly kind: 'scan'; readonly start: string; readonly end: string | undefined }
   | { readonly who: number; readonly kind: 'commit'; readonly key: string; readonly isDelete: boolean }
 
-test('property: a transaction commits exactly if its reads are current', () => {
+test('property: a transaction commits exactly if its reads are current', async () => {
   const keys = fc.constantFrom('a', 'b', 'c', 'd', 'e')
   const who = fc.nat(2)
   const step: fc.Arbitrary<Step> = fc.oneof(
@@ -280,7 +280,7 @@ test('property: a transaction commits exactly if its reads are current', () => {
   )
   let commits = 0
   let conflicts = 0
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 20, maxLength: 40 }), (steps) => {
       const host = hostWith('b', 'd')
       /** The state of everything that each client has read, as text. */

@@ -23,35 +23,30 @@ const STEP = fc.record({
 
 test('replaying a log equals applying it in order, however often the sort spills', async () => {
   const logs = fc.oneof(fc.array(STEP), fc.array(STEP, { minLength: 130, maxLength: 140 }))
-  const property = fc.asyncProperty(
-    fc.subarray(KEYS),
-    logs,
-    fc.constantFrom(1, 900, 1e9),
-    async (keys, steps, bytes) => {
-      const model = new Map<string, [string, number | undefined]>(keys.map((key) => [key, ['base', 7]]))
-      const sorted = new SortedChanges(bytes)
-      for (const [index, { kind, key, ttl }] of steps.entries()) {
-        await sorted.add([{ kind, key, value: Buffer.from(`${index}`), expiresAtMs: ttl && ttl * 1000 }])
-        const value = kind === 'put' ? `${index}` : model.get(key)?.[0]
-        if (kind === 'delete' || value === undefined) model.delete(key)
-        else model.set(key, [value, ttl])
-      }
-      async function* base(): AsyncGenerator<Buffer> {
-        const packer = new RecordPacker()
-        for (const key of keys) packer.add(key, Buffer.from('base'), 1, 7)
-        yield packer.finish()
-      }
-      const found: unknown[] = []
-      for await (const records of replay([base], sorted, { baseMs: 0, pointMs: 0 }))
-        for (const cursor = new RecordCursor(records); cursor.next();)
-          found.push([cursor.key, [String(cursor.value), cursor.expiresIn]])
-      await sorted.close()
-      assert.deepEqual(
-        found,
-        KEYS.filter((key) => model.has(key)).map((key) => [key, model.get(key)]),
-      )
-    },
-  )
+  const property = fc.property(fc.subarray(KEYS), logs, fc.constantFrom(1, 900, 1e9), async (keys, steps, bytes) => {
+    const model = new Map<string, [string, number | undefined]>(keys.map((key) => [key, ['base', 7]]))
+    const sorted = new SortedChanges(bytes)
+    for (const [index, { kind, key, ttl }] of steps.entries()) {
+      await sorted.add([{ kind, key, value: Buffer.from(`${index}`), expiresAtMs: ttl && ttl * 1000 }])
+      const value = kind === 'put' ? `${index}` : model.get(key)?.[0]
+      if (kind === 'delete' || value === undefined) model.delete(key)
+      else model.set(key, [value, ttl])
+    }
+    async function* base(): AsyncGenerator<Buffer> {
+      const packer = new RecordPacker()
+      for (const key of keys) packer.add(key, Buffer.from('base'), 1, 7)
+      yield packer.finish()
+    }
+    const found: unknown[] = []
+    for await (const records of replay([base], sorted, { baseMs: 0, pointMs: 0 }))
+      for (const cursor = new RecordCursor(records); cursor.next();)
+        found.push([cursor.key, [String(cursor.value), cursor.expiresIn]])
+    await sorted.close()
+    assert.deepEqual(
+      found,
+      KEYS.filter((key) => model.has(key)).map((key) => [key, model.get(key)]),
+    )
+  })
   await fc.assert(property, { numRuns: scaled(5) })
 })
 

@@ -218,7 +218,7 @@ test('arbitrary names round-trip through the generated file', async (t) => {
   )
   const text = fc.string({ maxLength: 20 })
   await fc.assert(
-    fc.asyncProperty(id, text, text, fc.integer({ min: 0, max: 65_535 }), async (store, label, password, port) => {
+    fc.property(id, text, text, fc.integer({ min: 0, max: 65_535 }), async (store, label, password, port) => {
       const words = ['--id', store, '--label', `a=${label}`, '--listen', `127.0.0.1:${port}`]
       const secret = ['--set', 'transport.user=u', '--set', `transport.password=${password}`]
       const ran = await run(['init', file, '--force', '--bootstrap', `${store},${store}z`, ...words, ...secret])

@@ -29,8 +29,8 @@ function publication({ subject, reply, payload }: Message): string {
 }
 
 describe('the publish filter', () => {
-  it('drops exactly the selected messages for any chunking', () => {
-    fc.assert(
+  it('drops exactly the selected messages for any chunking', async () => {
+    await fc.assert(
       fc.property(fc.array(anyMessage), fc.array(fc.nat(50)), (messages, cuts) => {
         const isLost = (subject: string): boolean => subject.endsWith('.s2')
         const other = ['CONNECT {"x":1}\r\n', 'PING\r\n', 'SUB PUB.s2 1\r\n']
@@ -172,8 +172,8 @@ describe('seeded randomness', () => {
 })
 
 describe('keys', () => {
-  it('arbitrary bytes round-trip through path encoding', () => {
-    fc.assert(
+  it('arbitrary bytes round-trip through path encoding', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array(), (bytes) => {
         const key = Buffer.from(bytes).toString('latin1')
         assert.equal(keyOfBound(encodeKey(key)), key)

@@ -38,7 +38,7 @@ test('both formats reproduce the lines of an export exactly', async () => {
     { requiredKeys: ['key', 'value', 'revision'] },
   )
   await fc.assert(
-    fc.asyncProperty(fc.array(record, { minLength: 1 }), async (items) => {
+    fc.property(fc.array(record, { minLength: 1 }), async (items) => {
       const lines = items.map((each) => JSON.stringify(jsonItem(each, false)))
       assert.equal(gunzipSync(encodeRecords(pack(...items), 'ndjson').bytes).toString(), `${lines.join('\n')}\n`)
       const records = await decodeBlock(encodeRecords(pack(...items), 'binary').bytes)

@@ -83,7 +83,7 @@ test('overlapping snapshots of any ranges, closed in any order, each keep their 
     closes: fc.nat(7),
   })
   const model = new Map<string, string | undefined>()
-  const property = fc.asyncProperty(fc.array(step, { minLength: 20 }), async (steps) => {
+  const property = fc.property(fc.array(step, { minLength: 20 }), async (steps) => {
     const views: { snapshot: EngineSnapshot; range: EngineRange; expected: Change[] }[] = []
     for (const { bounds, changes, closes } of steps) {
       if (bounds !== null) {
@@ -128,7 +128,7 @@ test('scans match after runs of keys were added and deleted between several snap
   const { kv } = await open(t)
   const run = fc.record({ from: fc.nat(300), count: fc.nat(120), isDeleted: fc.boolean(), reverse: fc.boolean() })
   const model = new Map(records(420, undefined))
-  const property = fc.asyncProperty(fc.array(run, { minLength: 6, maxLength: 6 }), async (runs) => {
+  const property = fc.property(fc.array(run, { minLength: 6, maxLength: 6 }), async (runs) => {
     const views = new Map<EngineSnapshot, Change[]>()
     for (const { from, count, isDeleted, reverse } of runs) {
       views.set(
@@ -368,7 +368,7 @@ for (const compression of ['none', 'snappy'] as const) {
       .map(([size, isRandom]) => (isRandom ? randomBytes(size) : Buffer.alloc(size, `line ${size}`)))
     const keys = records(60, '').map(([key]) => key)
     const values = fc.array(fc.option(value, { nil: undefined }), { minLength: 60, maxLength: 60 })
-    const property = fc.asyncProperty(values, async (before) => {
+    const property = fc.property(values, async (before) => {
       const batch = kv.batch()
       for (const [i, key] of keys.entries()) if (before[i] !== undefined) batch.put(key, before[i])
       await batch.write()
