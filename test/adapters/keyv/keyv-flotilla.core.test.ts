@@ -121,10 +121,10 @@ for (const version of [5, 6]) {
       }
     })
 
-    it('can share entries with keyv 5, but not an adapter', async () => {
+    it('can share entries with keyv 5, but not an adapter', { skip: missingKeyvPackages }, async () => {
       for (const namespace of ['a', 'a:b']) {
         const store = new KeyvFlotilla(client)
-        await new Keyv6(store, { namespace }).set('k', namespace)
+        await new (loadKeyv5())(store, { namespace }).set('k', namespace)
         assert.equal(await open({ namespace }, { namespaceSeparator: ':' }).get('k'), namespace)
         assert.throws(() => new Keyv(store, { namespace: 'b' }), INVALID)
       }

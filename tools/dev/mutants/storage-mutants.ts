@@ -38,7 +38,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     id: 'verify only the first step of a table',
     area: 'data store',
     file: 'src/storage/engines/level/read-verifier.ts',
-    before: 'for (let next = 0; next < blocks.length; ) {',
+    before: 'for (let next = 0; next < blocks.length;) {',
     after: 'for (let next = 0; next < Math.min(1, blocks.length); ) {',
     breaks: 'a long read verifies every block that it depends on',
   },
