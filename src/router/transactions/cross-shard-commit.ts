@@ -46,9 +46,9 @@ export async function commitCrossShard(context: RoutingContext, commit: CrossSha
   const { clock } = context
   const { deadlineMs, options } = commit
   const turns = new Turns(context, options, deadlineMs)
-  // Calls of `transact` stay in their queue. If it is too long, hundreds would jump it at once, and none would commit.
-  const overdueMs =
-    turns.isReturning && commit.transaction.checks.length > 0 ? deadlineMs : (clock.nowMs() + deadlineMs) / 2
+  const hasReads = commit.transaction.checks.length > 0 || commit.transaction.ranges.length > 0
+  // Calls that will run again stay in their queue. If it is too long, hundreds would jump it at once, and none would commit.
+  const overdueMs = turns.isReturning && hasReads ? deadlineMs : (clock.nowMs() + deadlineMs) / 2
   // Usually the turn shows that the read of a contended key is outdated, which saves the prepares.
   const contended = contendedPartitions(context, partitions)
   let awaited = contended.slice(0, 1)

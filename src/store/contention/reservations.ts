@@ -133,7 +133,8 @@ export class Reservations {
     if (ticket === undefined) rank = this.#lastUnticketedRank = Math.max(rank, this.#lastUnticketedRank + RANK_STEP_MS)
     const untilMs = isOptional ? lastOptionalWaitMs(call, ticket) : lastWaitMs(call)
     // The commit of a rerun asks again, and knows less about the time that it needs.
-    const turnMs = Math.max(contender.turnMs, own?.turn?.turnMs ?? 0)
+    const earlierMs = own?.isOpen === false ? (own.turn?.turnMs ?? 0) : 0
+    const turnMs = Math.max(contender.turnMs, Math.min(earlierMs, ticket?.remainingMs ?? 0))
     const reservation = new Reservation(wait, { ...contender, rank, turnMs, takesLocks, isOptional, isLost }, untilMs)
     reservation.hasMetReaders = own?.hasMetReaders === true
     // The age counts too, because a wait that has timed out leaves no turn behind.

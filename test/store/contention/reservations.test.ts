@@ -212,6 +212,35 @@ test('a turn that is asked for again does not get shorter', () => {
   assert.equal(leader.admits(commit('k', 'k'), { ticket: leader.ticket(2) }), false)
 })
 
+test('a turn that is asked for again ends by the deadline of its transaction', () => {
+  const leader = new Leader()
+  leader.lose('holder', commit('k', 'k'), leader.ticket(1, 0, { workMs: 500 }))
+  leader.lose('holder', commit('k', 'k'), leader.ticket(1, 0, { remainingMs: 300 }))
+  const admitsAfter = (ms: number) => {
+    leader.clock.advance(ms)
+    return leader.admits(commit('k', 'k'), { ticket: leader.ticket(2) })
+  }
+  assert.deepEqual([admitsAfter(250), admitsAfter(100)], [false, true])
+})
+
+test('a transaction that takes an open turn does not inherit its length', () => {
+  const leader = new Leader()
+  leader.lose('slow', prepare('k', 'k'), leader.ticket(1, 0, { isReturning: false, workMs: 1_000 }))
+  const call = leader.write(prepare('k', 'k'))
+  const wait = { call, access: leader.reservations.accessOf(call), resume() {} }
+  const turn = { takesLocks: true, isOptional: true, isLost: () => false }
+  leader.reservations.waitForTurn(
+    leader.replica,
+    { ...wait, ...turn },
+    leader.ticket(2, 0, { isReturning: false, workMs: 40 }),
+  )
+  const admitsAfter = (ms: number) => {
+    leader.clock.advance(ms)
+    return leader.admits(commit('k', 'k'), { ticket: leader.ticket(3) })
+  }
+  assert.deepEqual([admitsAfter(50), admitsAfter(100)], [false, true])
+})
+
 test('an open turn goes to a caller without a ticket that is not much further from its deadline', () => {
   const leader = new Leader()
   for (const name of ['a', 'b']) leader.lose(name, commit('k', 'k'), undefined, 5_000)
