@@ -242,7 +242,10 @@ async function handleError(
     if (error.exitCode === 0) return EXIT.ok
     // Commander has already printed help because a subcommand was missing.
     if (error.code === 'commander.help') return EXIT.usage
-    const sentence = error.message.replace(/^error: /, '').replace(/\s*\n\s*/g, ' ')
+    // Excess arguments are not repeated, because they are usually the words of an unquoted value.
+    const message =
+      error.code === 'commander.excessArguments' ? error.message.replace(/(got \d+):.*/s, '$1.') : error.message
+    const sentence = printable(message.replace(/^error: /, '').replace(/\s*\n\s*/g, ' '))
     await printError(context, new CliError(EXIT.usage, 'INVALID_ARGUMENT', sentence, [helpCommand(program, words)]))
     return EXIT.usage
   }

@@ -193,7 +193,13 @@ const LABEL_NAME = /^[A-Za-z0-9][A-Za-z0-9._/-]{0,62}$/
 export function labels(): Leaf<Record<string, string>> {
   return {
     schema: z
-      .record(z.string().regex(LABEL_NAME), z.string().max(128))
+      .record(
+        z.string().regex(LABEL_NAME),
+        z
+          .string()
+          .max(128)
+          .refine((text) => text.isWellFormed()),
+      )
       .refine((entries) => Object.keys(entries).length <= LABELS_MAX),
     form: 'map',
     expected: `at most ${LABELS_MAX} labels, with names of letters, digits, ".", "_", "/" and "-", and string values (quote numbers)`,

@@ -39,14 +39,15 @@ export function unpack(
 ): { readonly ok: true; readonly value: unknown } | { readonly ok: false; readonly reason: string } {
   if (!isSound(bytes)) return { ok: false, reason: `invalid MessagePack (${bytes.length} bytes)` }
   try {
-    return { ok: true, value: decode(bytes) }
+    return { ok: true, value: unpackUnchecked(bytes) }
   } catch {
     // After validation, the library can fail only on an unsafe map key.
     return { ok: false, reason: 'MessagePack with a map key that is not allowed' }
   }
 }
 
-function decode(bytes: Uint8Array): unknown {
+/** For callers that have validated lengths and depth themselves. Throws on invalid input. */
+export function unpackUnchecked(bytes: Uint8Array): unknown {
   try {
     return decoder.decode(bytes)
   } catch {

@@ -34,8 +34,8 @@ export function consoleOutput(stream: LineStream = standardError): EventOutput {
  * bus.add({ output: jsonOutput(), level: 'debug' })
  */
 export function jsonOutput(stream: LineStream = standardError): EventOutput {
-  // pino's own serialiser accepts big integers and cycles. Importing pino would slow every application's start.
-  const stringify = configure({ deterministic: false })
+  // Writes big integers and cycles as pino does. Importing pino would slow every application's start.
+  const stringify = configure({ deterministic: false, circularValue: '[Circular]' })
   return {
     name: 'json',
     write(events): void {

@@ -52,7 +52,7 @@ test('unknown commands and options exit with 2 and a suggestion', async () => {
   )
   await refused(2, /--output "jsn" is not one of table, json, .* \(Did you mean json\?\)/, 'get', 'k', '-o', 'jsn')
   await refused(2, /missing required argument 'value'\n {2}try: flotilla put --help/, 'put', 'k')
-  await refused(2, /too many arguments/, 'get', 'k', 'l')
+  await refused(2, /too many arguments.* but got 3\.\n/, 'put', 'k', 'my', 'secret')
   await refused(2, /required option '--ttl <seconds>' not specified/, 'touch', 'k')
   await refused(2, /--ttl/, 'put', 'k', 'v', '--ttl', '0')
   await refused(2, /--ttl/, 'touch', 'k', '--ttl', '5s')

@@ -290,15 +290,6 @@ test('all pods meet the restricted Pod Security level, and use the image of this
   }
 })
 
-test('the final image installs libatomic for RocksDB', () => {
-  assert.match(
-    read('Containerfile')
-      .split(/^FROM /m)
-      .at(-1) ?? '',
-    /^RUN .*apt-get install .* libatomic1 /m,
-  )
-})
-
 test('the README links to every file and folder beside it', () => {
   const linked = Array.from(read('README.md').matchAll(/\]\((\w[\w.-]*)[/)]/g), ([, name]) => name)
   assert.deepEqual(new Set(['README.md', ...linked]), new Set(readdirSync(DEPLOY)))

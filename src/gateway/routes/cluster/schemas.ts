@@ -180,18 +180,17 @@ function labelMap<Value extends z.ZodType>(value: Value) {
     .optional()
 }
 
-const label = z.string().max(200)
+/** MessagePack does not preserve a lone surrogate. */
+const wellFormed = z.string().refine((text) => text.isWellFormed(), 'valid Unicode')
+const label = wellFormed.max(200)
 
 export const registerRequest = z
   .strictObject({
     id: z.string().regex(/^[\w.-]{1,64}$/, '1 to 64 letters, digits, ".", "_" or "-"'),
-    address: z
-      .string()
-      .max(300)
-      .refine((address) => {
-        const port = Number(/^\S+:([0-9]{1,5})$/.exec(address)?.[1] ?? 0)
-        return port >= 1 && port <= 65_535
-      }, 'a host:port'),
+    address: wellFormed.max(300).refine((address) => {
+      const port = Number(/^\S+:([0-9]{1,5})$/.exec(address)?.[1] ?? 0)
+      return port >= 1 && port <= 65_535
+    }, 'a host:port'),
     labels: labelMap(label),
   })
   .meta({ id: 'RegisterStoreRequest' })

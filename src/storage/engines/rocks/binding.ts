@@ -66,11 +66,7 @@ export function rocksError(error: unknown, action: string): DataStoreError {
   return engineError(isCorruption ? new Error(`Corruption: ${cause.message}`, { cause }) : cause, action)
 }
 
-export function bindingUnavailable(
-  reason: string,
-  cause?: unknown,
-  hint = 'run: npm install rocksdb-native@3.21',
-): DataStoreError {
-  const text = `the engine 'rocksdb' is unavailable: ${reason}; ${hint}`
+export function bindingUnavailable(reason: string, cause?: unknown): DataStoreError {
+  const text = `the engine 'rocksdb' is unavailable: ${reason}; run: npm install rocksdb-native@3.21`
   return new DataStoreError('ENGINE_UNAVAILABLE', text, { cause })
 }

@@ -50,12 +50,7 @@ function load(require: NodeJS.Require, file: string): RocksConstructor {
   } catch (error) {
     // The package wraps the error of the dynamic linker.
     const [reason = ''] = String((isError(error) && error.cause) || error).split('\n')
-    const hint = reason.includes('libatomic') ? 'install the system package libatomic1 or libatomic' : undefined
-    throw bindingUnavailable(
-      `rocksdb-native failed to load on ${process.platform}-${process.arch} (${reason})`,
-      error,
-      hint,
-    )
+    throw bindingUnavailable(`rocksdb-native failed to load on ${process.platform}-${process.arch} (${reason})`, error)
   }
   if (typeof binding.prototype?.currentWalFile !== 'function')
     throw bindingUnavailable('the installed version of rocksdb-native is not supported')

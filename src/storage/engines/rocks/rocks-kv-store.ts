@@ -243,8 +243,8 @@ class RocksIterator implements EngineIterator {
 const WAL_FILE = /^\d+\.log$/
 
 /**
- * Syncs RocksDB's write-ahead log (WAL), because `rocksdb-native` has no `sync` write option. RocksDB passes each batch
- * to the kernel before the write completes, so `fdatasync` on any descriptor of the file makes the batch durable.
+ * Syncs RocksDB's write-ahead log (WAL), because `rocksdb-native` 3.18 ignores the `sync` write option. RocksDB passes
+ * each batch to the kernel before the write completes, so `fdatasync` on any descriptor of the file makes it durable.
  */
 class WalSyncer {
   readonly #database: RocksSession

@@ -62,3 +62,14 @@ test('an invalid weight in the configuration causes only a warning', () => {
     assert.equal(loaded.warnings.filter((warning) => warning.includes('store.labels')).length, count)
   }
 })
+
+test('a label with a lone surrogate is rejected', async (t) => {
+  const h = await startHarness(t)
+  const body = JSON.stringify({ labels: { rack: 'x\ud83d' } })
+  const reply = await h.ask('/admin/stores/s1', {
+    method: 'PATCH',
+    headers: { 'content-type': 'application/json' },
+    body,
+  })
+  assert.match(reply.json().detail, /valid Unicode/)
+})

@@ -122,10 +122,10 @@ test('an unusable binding is rejected with ENGINE_UNAVAILABLE', async () => {
 
 test('a load error names the missing shared library', async () => {
   const directory = temporaryDirectory()
-  const source = 'throw new Error("Cannot load addon", { cause: new Error("libatomic.so.1: cannot open") })'
+  const source = 'throw new Error("Cannot load addon", { cause: new Error("libm.so.6: cannot open") })'
   fs.mkdirSync(path.join(directory, 'node_modules'))
   fs.writeFileSync(path.join(directory, 'node_modules', 'rocksdb-native.js'), source)
-  await assert.rejects(openRocksKvStore(path.join(directory, 'rocks'), directory), /libatomic\.so\.1.*libatomic1/)
+  await assert.rejects(openRocksKvStore(path.join(directory, 'rocks'), directory), /libm\.so\.6: cannot open/)
 })
 
 test('the legacy binding rejects an upgraded directory and leaves it intact', {
