@@ -39,15 +39,14 @@ export function unpack(
 ): { readonly ok: true; readonly value: unknown } | { readonly ok: false; readonly reason: string } {
   if (!isSound(bytes)) return { ok: false, reason: `invalid MessagePack (${bytes.length} bytes)` }
   try {
-    return { ok: true, value: unpackUnchecked(bytes) }
+    return { ok: true, value: decode(bytes) }
   } catch {
     // After validation, the library can fail only on an unsafe map key.
     return { ok: false, reason: 'MessagePack with a map key that is not allowed' }
   }
 }
 
-/** For callers that have validated lengths and depth themselves. Throws on invalid input. */
-export function unpackUnchecked(bytes: Uint8Array): unknown {
+function decode(bytes: Uint8Array): unknown {
   try {
     return decoder.decode(bytes)
   } catch {

@@ -1,9 +1,8 @@
 /** Decodes JSON and MessagePack request bodies with bounded memory, and validates their fields. */
 import { isAscii } from 'node:buffer'
 import type { IncomingHttpHeaders } from 'node:http'
-import { encode } from '@msgpack/msgpack'
+import { decode, encode } from '@msgpack/msgpack'
 import { bytesToLatin1, isDate, utf8Decode } from '../../base/index.ts'
-import { unpackUnchecked } from '../../machine/index.ts'
 import { invalidArgument } from '../failures.ts'
 import { preferredType } from '../http/request-headers.ts'
 import { checkJsonShape, checkMsgpackShape } from './document-shape.ts'
@@ -60,7 +59,7 @@ function decodeJson(body: Uint8Array): unknown {
 function decodeMsgpack(body: Uint8Array): unknown {
   checkMsgpackShape(body)
   try {
-    return unpackUnchecked(body)
+    return decode(body)
   } catch {
     // The shape was sound, so what is left is malformed UTF-8, a forbidden map key or an unknown extension.
     throw invalidArgument('the body is not valid MessagePack')
