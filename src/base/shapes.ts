@@ -18,10 +18,3 @@ export function unboxed(value: number): number {
   const small = value | 0
   return small === value ? small : value
 }
-
-/**
- * Equivalent to `{ ...of, ...added }`, which on Node 20 takes 1 us and creates a new shape whenever it adds a property.
- */
-export function extended<T extends object, const A extends object>(of: T, added: A): T & A {
-  return Object.assign({}, of, added)
-}

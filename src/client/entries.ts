@@ -1,5 +1,5 @@
 import type { Key } from '../../shard-map/index.ts'
-import { extended, latin1ToBytes } from '../base/index.ts'
+import { latin1ToBytes } from '../base/index.ts'
 import type { Found } from '../protocol/index.ts'
 import type { EntryOf, OwnedBytes } from './types.ts'
 
@@ -15,10 +15,10 @@ export function ownBytes(bytes: Uint8Array): OwnedBytes {
 
 export function entryOf(key: Key, { value, revision, expiresInSeconds }: Found): EntryOf {
   const entry = { key: ownBytes(latin1ToBytes(key)), value: ownBytes(value), revision }
-  return expiresInSeconds === undefined ? entry : extended(entry, { expiresIn: expiresInSeconds })
+  return expiresInSeconds === undefined ? entry : { ...entry, expiresIn: expiresInSeconds }
 }
 
 /** Adds the age bound of a stale read. */
 export function withStaleness(entry: EntryOf, stalenessMs: number | string | undefined): EntryOf {
-  return stalenessMs === undefined ? entry : extended(entry, { stalenessMs: Math.ceil(Number(stalenessMs)) })
+  return stalenessMs === undefined ? entry : { ...entry, stalenessMs: Math.ceil(Number(stalenessMs)) }
 }

@@ -1,7 +1,7 @@
 /** The client over a router, which sends requests directly to the stores. Used in-process and over NATS. */
 
 import type { Key, ShardId } from '../../shard-map/index.ts'
-import { extended, integerBytes, LIMITS, present } from '../base/index.ts'
+import { integerBytes, LIMITS, present } from '../base/index.ts'
 import type { KvOperation, KvOperationResult } from '../machine/index.ts'
 import { FlotillaError } from '../protocol/error-api/index.ts'
 import type { Found, MachineCommand } from '../protocol/index.ts'
@@ -84,12 +84,7 @@ class RouterBackend implements Backend {
 
   getMany(keys: readonly Key[], call: CallContext): Promise<(OwnedBytes | undefined)[]> {
     const { consistency } = call
-    return this.#call(
-      'getMany',
-      call,
-      (options) => this.#router.getMany(keys, extended(options, { consistency })),
-      copyValues,
-    )
+    return this.#call('getMany', call, (options) => this.#router.getMany(keys, { ...options, consistency }), copyValues)
   }
 
   put(
@@ -99,7 +94,7 @@ class RouterBackend implements Backend {
     return this.#call(
       'put',
       call,
-      (options) => this.#router.put(key, value, condition, extended(options, { ttlSeconds, keepTtl })),
+      (options) => this.#router.put(key, value, condition, { ...options, ttlSeconds, keepTtl }),
       ({ result, served }) => {
         if (result.kind === 'put') return { revision: result.revision }
         throw preconditionFailed(result, served.shard)
@@ -112,7 +107,7 @@ class RouterBackend implements Backend {
     return this.#call(
       'increment',
       call,
-      (options) => this.#router.batch([operation], extended(options, { atomic: false })),
+      (options) => this.#router.batch([operation], { ...options, atomic: false }),
       ([response]) => {
         if (response?.ok === false) throw new FlotillaError(response.error)
         return present(
@@ -165,7 +160,7 @@ class RouterBackend implements Backend {
     return this.#call(
       'deleteRange',
       call,
-      (options) => this.#router.deleteRange(start, end, extended(options, { shouldContinue: () => true })),
+      (options) => this.#router.deleteRange(start, end, { ...options, shouldContinue: () => true }),
       ({ deleted }) => deleted,
     )
   }
@@ -174,7 +169,7 @@ class RouterBackend implements Backend {
     return this.#call(
       'batch',
       call,
-      (options) => this.#router.batch(operations, extended(options, { atomic })),
+      (options) => this.#router.batch(operations, { ...options, atomic }),
       (responses) => responses.map(fromResponse),
     )
   }
@@ -183,7 +178,7 @@ class RouterBackend implements Backend {
     return this.#call(
       'txn',
       call,
-      (options) => this.#router.txn(request, extended(options, { revisions, turn })),
+      (options) => this.#router.txn(request, { ...options, revisions, turn }),
       ({ succeeded, results }) => ({ succeeded, results: results.map(fromResult) }),
     )
   }
@@ -232,7 +227,7 @@ class RouterBackend implements Backend {
 
   #read<T>(key: Key, call: CallContext, withTtls: boolean, finish: (response: GetResponse) => T): Promise<T> {
     const { consistency } = call
-    const get = (options: WriteCallOptions) => this.#router.get(key, extended(options, { consistency, withTtls }))
+    const get = (options: WriteCallOptions) => this.#router.get(key, { ...options, consistency, withTtls })
     return this.#call('get', call, get, finish, key)
   }
 
@@ -262,10 +257,10 @@ class RouterBackend implements Backend {
     witness?: ObservedCall,
   ): Promise<T> {
     const tracing = this.#tracing
-    if (tracing === undefined || !tracing.tracer.isOn) return run(extended(limits, { idempotencyKey, witness }))
+    if (tracing === undefined || !tracing.tracer.isOn) return run({ ...limits, idempotencyKey, witness })
     return tracedCall(tracing, operation, traceparent, (trace) => {
       if (witness !== undefined) witness.trace = trace
-      return run(extended(limits, { idempotencyKey, witness, trace }))
+      return run({ ...limits, idempotencyKey, witness, trace })
     })
   }
 }

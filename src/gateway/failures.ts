@@ -1,5 +1,4 @@
 /** Errors raised by the gateway itself. Unless stated otherwise, nothing was written. */
-import { extended } from '../base/index.ts'
 import { type ErrorCode, type ErrorValue, errorValue, FlotillaError } from '../protocol/index.ts'
 import type { Served } from '../router/index.ts'
 
@@ -15,7 +14,7 @@ export function invalidArgument(message: string, hint?: string): FlotillaError {
 /** Returned rather than thrown. `revision` is the key's current revision, or undefined if it is absent. */
 export function conditionFailed(revision: number | undefined, served?: Served): ErrorValue {
   const message = revision === undefined ? 'the key does not exist' : `the key has revision ${revision}`
-  return errorValue('PRECONDITION_FAILED', message, extended(originOf(served), { revision: revision ?? null }))
+  return errorValue('PRECONDITION_FAILED', message, { ...originOf(served), revision: revision ?? null })
 }
 
 export function keyNotFound(served: Served): ErrorValue {

@@ -12,7 +12,7 @@
  *
  * The binary layouts cannot change, because decoders reject trailing bytes.
  */
-import { appended, extended, LIMITS, NONE, type TraceContext } from '../base/index.ts'
+import { appended, LIMITS, NONE, type TraceContext } from '../base/index.ts'
 import { ByteReader, ByteWriter, pack, unpack } from '../machine/index.ts'
 import { type Decoded, decoded, undecodable } from './encoding/decoded.ts'
 import { FieldReader } from './encoding/field-reader.ts'
@@ -62,9 +62,7 @@ export function isLinearizableRead(request: Request): request is Request & { rea
 
 /** Only data requests are traced. */
 export function withTrace(request: Request, trace: TraceContext): Request {
-  return request.kind === 'write' || request.kind === 'get' || request.kind === 'scan'
-    ? extended(request, { trace })
-    : request
+  return request.kind === 'write' || request.kind === 'get' || request.kind === 'scan' ? { ...request, trace } : request
 }
 
 /** Encodes a request, and attaches the voucher if it is a linearizable read. */

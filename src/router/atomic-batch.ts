@@ -1,6 +1,6 @@
 /** Atomic batches. A batch within one shard is a single command; one that spans shards runs as a transaction. */
 import type { Shard } from '../../shard-map/index.ts'
-import { extended, present, rangeContains } from '../base/index.ts'
+import { present, rangeContains } from '../base/index.ts'
 import type { KvOperation, KvOperationResult, KvWrite } from '../machine/index.ts'
 import { FlotillaError } from '../protocol/index.ts'
 import { unwrittenReads, withReads } from './batch-reads.ts'
@@ -57,14 +57,14 @@ async function crossShardBatch(
   for (let reads = 1; ; reads++) {
     const readMs = clock.nowMs()
     const left = until(context, options, deadlineMs)
-    const found = keys.length === 0 ? [] : await router.getMany(keys, extended(left, { consistency: 'linearizable' }))
+    const found = keys.length === 0 ? [] : await router.getMany(keys, { ...left, consistency: 'linearizable' })
     const checks = keys.map((key, i) => ({ key, revision: found[i]?.revision ?? 0 }))
     const runMs = reads < READS_MAX ? 1 + clock.nowMs() - readMs : 0
     const turn = { id, startedMs, ageMs: clock.nowMs() - firstMs, runMs }
     try {
       const response = await commitCrossShard(context, {
         transaction: { checks, ranges: [], operations: writes },
-        options: extended(options, { turn }),
+        options: { ...options, turn },
         deadlineMs,
         retry,
         wantsRevisions: true,
@@ -142,7 +142,7 @@ async function rereadGets(
   const found =
     keys.length === 0
       ? []
-      : await router.getMany(keys, extended(options, { consistency: 'linearizable' })).catch((error: unknown) => {
+      : await router.getMany(keys, { ...options, consistency: 'linearizable' }).catch((error: unknown) => {
           if (!(error instanceof FlotillaError)) throw error
           const message = `${error.message}; the batch was applied, but its reads failed`
           throw new FlotillaError({ ...error, message, outcome: 'applied', retryable: false })

@@ -3,7 +3,7 @@
  * reply does not fit here, it is dropped, and the read is repeated once its size has been reserved. If the store lacks
  * the memory, the retry waits for room in a window, so that thousands of large requests do not all repeat at once.
  */
-import { extended, isBulk, Reservation } from '../base/index.ts'
+import { isBulk, Reservation } from '../base/index.ts'
 import { type ErrorValue, memoryExhausted, type Reply, storedBytesOf } from '../protocol/index.ts'
 import type { RequestFailure } from '../transport/index.ts'
 import type { RoutingContext } from './routing-context.ts'
@@ -37,7 +37,7 @@ export function withReservation<Options extends CallOptions, Result>(
 ): Promise<Result> {
   if (options.memory !== undefined) return read(options)
   const memory = new Reservation(pool)
-  return read(extended(options, { memory })).finally(() => pool.close(memory))
+  return read({ ...options, memory }).finally(() => pool.close(memory))
 }
 
 export class Backpressure {

@@ -1,7 +1,7 @@
 /** Commits a transaction: with one command if its keys are in one shard, otherwise by two-phase commit. */
 
 import type { Key, Shard } from '../../shard-map/index.ts'
-import { extended, rangeContains } from '../base/index.ts'
+import { rangeContains } from '../base/index.ts'
 import type { KvIdempotency } from '../machine/index.ts'
 import { FlotillaError } from '../protocol/index.ts'
 import type { IdempotentRetry } from './idempotent-retry.ts'
@@ -119,10 +119,10 @@ function transactionRequest(
   { checks, ranges, operations }: CommitRequest,
   once: KvIdempotency | undefined,
   turns: Turns | undefined,
-): ReturnType<typeof requestOf> {
+) {
   const command = { kind: 'transaction', rangeEpoch: shard.epoch.range, checks, ranges, operations } as const
   const request = requestOf(shard, command, once)
-  return turns === undefined ? request : extended(request, { ticket: turns.ticket() })
+  return turns === undefined ? request : { ...request, ticket: turns.ticket() }
 }
 
 /** Resolves to undefined if the request had no effect because its keys span shards. */

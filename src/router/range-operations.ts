@@ -1,6 +1,6 @@
 /** Counts and deletes key ranges in bounded steps, so that memory and the time per turn do not depend on their size. */
 import type { Key } from '../../shard-map/index.ts'
-import { assert, extended, LIMITS } from '../base/index.ts'
+import { assert, LIMITS } from '../base/index.ts'
 import { type DeleteOrigin, FlotillaError, type KeySpan, type UsageReply } from '../protocol/index.ts'
 import { IdempotentRetry } from './idempotent-retry.ts'
 import { deadlineOf, route, until } from './route.ts'
@@ -104,7 +104,7 @@ async function deleteSlice(
     shard: () => context.cache.locate(from),
     request: (shard) => {
       const command = sliceCommand(shard.epoch.range, from, isBefore(shard.end, end) ? shard.end : end)
-      return extended(requestOf(shard, command, retry?.envelope()), { withPlace: true, origin } as const)
+      return { ...requestOf(shard, command, retry?.envelope()), withPlace: true, origin }
     },
     // A blind retry would report a wrong count, so without an idempotency key a lost reply has an unknown outcome.
     isRead: false,

@@ -1,6 +1,6 @@
 /** A promise wrapper for `RoutedCall`, and deadline helpers for operations that send several requests. */
 import type { Shard } from '../../shard-map/index.ts'
-import { extended, LIMITS } from '../base/index.ts'
+import { LIMITS } from '../base/index.ts'
 import type { ReplyTo, RequestKind } from '../protocol/index.ts'
 import { type CallTarget, RoutedCall } from './routed-call.ts'
 import type { RoutingContext } from './routing-context.ts'
@@ -34,8 +34,7 @@ export function until<Options extends CallOptions>(
   deadlineMs: number,
 ): Options {
   const timeoutMs = Math.max(1, deadlineMs - clock.nowMs())
-  // A spread is the cheaper copy if it adds no property.
-  return options.timeoutMs === undefined ? extended(options, { timeoutMs }) : { ...options, timeoutMs }
+  return { ...options, timeoutMs }
 }
 
 /** Resolves to undefined if `work` misses the deadline. The work is not cancelled. */

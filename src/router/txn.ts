@@ -4,7 +4,7 @@
  * optimistically, starting again after a conflict.
  */
 import type { Key } from '../../shard-map/index.ts'
-import { compareBytes, exponentialBackoffMs, extended, LIMITS } from '../base/index.ts'
+import { compareBytes, exponentialBackoffMs, LIMITS } from '../base/index.ts'
 import type { KvCheck, KvOperation, KvOperationResult, KvRangeCheck, KvWrite } from '../machine/index.ts'
 import { FlotillaError, type Found } from '../protocol/index.ts'
 import { unwrittenReads, withReads } from './batch-reads.ts'
@@ -120,7 +120,7 @@ class TxnAttempt {
   async #read(keys: readonly Key[]): Promise<void> {
     const unknown = [...new Set(keys)].filter((key) => !this.#known.has(key))
     if (unknown.length === 0) return
-    const found = await this.#router.getMany(unknown, extended(this.#options, { consistency: 'linearizable' }))
+    const found = await this.#router.getMany(unknown, { ...this.#options, consistency: 'linearizable' })
     for (const [i, key] of unknown.entries()) this.#known.set(key, found[i])
   }
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setFlagsFromString } from 'node:v8'
-import { extended, joinWords, unboxed } from '../../src/base/index.ts'
+import { joinWords, unboxed } from '../../src/base/index.ts'
 import { ByteReader, ByteWriter } from '../../src/machine/index.ts'
 import { decodeRequest, encodeVouched, type Request } from '../../src/protocol/index.ts'
 import { RunIndex } from '../../src/storage/segment-log/run-index.ts'
@@ -38,14 +38,6 @@ test('numbers that are not small stay what they are', () => {
   assert.equal(joinWords(0, 2 ** 32 - 1), 2 ** 32 - 1)
   for (const value of [2 ** 31, -(2 ** 31) - 1, 2 ** 53 - 1, 0.5, Number.NaN, Number.POSITIVE_INFINITY])
     assert.equal(unboxed(value), value)
-})
-
-test('extended objects share a hidden class', () => {
-  const call = (timeoutMs: number): object => extended({ timeoutMs, signal: undefined }, { consistency: 'stale' })
-  assert.deepEqual(call(5), { timeoutMs: 5, signal: undefined, consistency: 'stale' })
-  assert.deepEqual(extended({ a: 1, b: 2 }, { b: 3 }), { a: 1, b: 3 })
-  call(1)
-  assert.ok(haveSameShape(call(2), call(3)))
 })
 
 test('forwarded reads share a hidden class', () => {

@@ -33,15 +33,7 @@
  */
 
 import type { Key } from '../../../shard-map/index.ts'
-import {
-  EMPTY_BYTES,
-  extended,
-  LIMITS,
-  latin1ToBytes,
-  parseTraceParent,
-  present,
-  utf8Encode,
-} from '../../base/index.ts'
+import { EMPTY_BYTES, LIMITS, latin1ToBytes, parseTraceParent, present, utf8Encode } from '../../base/index.ts'
 import type { KvCondition, KvOperation } from '../../machine/index.ts'
 import { type AttachedRange, turnParameter } from '../../protocol/calls/index.ts'
 import { isQuery, routingKeyOf } from '../../protocol/coordination/index.ts'
@@ -279,7 +271,7 @@ export class HttpBackend implements Backend {
     if (revisions === false) headers['flotilla-revisions'] = 'false'
     if (turn !== undefined) headers['content-type'] = `application/json; ${turnParameter(turn)}`
     const routingKey = request.whenTrue[0]?.key
-    const txn = extended(post('/txn', toJsonTxn(request), isWrite, headers), { acceptsBytes: true })
+    const txn = { ...post('/txn', toJsonTxn(request), isWrite, headers), acceptsBytes: true }
     const { response, lost } = await this.#send(txn, call, routingKey)
     const results = listOf<JsonResult>(response, 'results', isWrite)
     const succeeded = response.json?.succeeded === true
@@ -303,10 +295,11 @@ export class HttpBackend implements Backend {
     const isWrite = !isQuery(name)
     const address = name.startsWith('locks/') ? { key: btoa(target) } : { queue: btoa(target) }
     const encoding = name === 'queues/push' ? 'base64' : undefined
-    const request = extended(post(`/${name}`, { keyEncoding: 'base64', encoding, ...address, ...fields }, isWrite), {
+    const request = {
+      ...post(`/${name}`, { keyEncoding: 'base64', encoding, ...address, ...fields }, isWrite),
       isPoll: 'wait' in fields && fields.wait !== 0,
       isRenewal: name === 'locks/release',
-    })
+    }
     const { response } = await this.#send(request, call, routingKeyOf(name, target))
     if (response.json === undefined) throw responseError(response, isWrite)
     return response.json
@@ -420,7 +413,7 @@ export class HttpBackend implements Backend {
     // If a leader hangs, another gateway finds its successor sooner than the client, which matters most to a renewal.
     const key = isRenewal || fields.snapshot !== undefined ? undefined : first?.key
     const { response, lost } = await this.#send(
-      extended(request, { classify: classifyBatch, isRenewal, acceptsBytes: true }),
+      { ...request, classify: classifyBatch, isRenewal, acceptsBytes: true },
       call,
       key,
     )

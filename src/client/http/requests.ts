@@ -1,6 +1,6 @@
 /** Sends the client's requests, retries idempotent writes, and converts failures to `FlotillaError`. */
 
-import { extended, sleep } from '../../base/index.ts'
+import { sleep } from '../../base/index.ts'
 import { isSingleUseKey } from '../../protocol/calls/index.ts'
 import { type ErrorCode, type ErrorValue, FlotillaError, needsUpgrade } from '../../protocol/error-api/index.ts'
 import type { CallRequest } from './calls/index.ts'
@@ -142,7 +142,7 @@ export function problemError(document: unknown): FlotillaError {
 
 export function problemValue(document: unknown): ErrorValue {
   const problem = document as ErrorValue & { readonly detail?: string; readonly title?: string }
-  return extended(problem, { message: problem.detail ?? problem.title ?? problem.code })
+  return { ...problem, message: problem.detail ?? problem.title ?? problem.code }
 }
 
 /** Returns the error for an unsuccessful or malformed response, which may come from a proxy instead of a gateway. */

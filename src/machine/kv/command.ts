@@ -10,7 +10,7 @@
  *   8  6  if the command needs it: cluster time, set by the leader
  */
 
-import { extended, LIMITS, unreachable } from '../../base/index.ts'
+import { LIMITS, unreachable } from '../../base/index.ts'
 import type { TransactionStep } from '../machine.ts'
 import {
   decodeDeleteRange,
@@ -213,7 +213,7 @@ function encodeByKind(command: KvCommand): Uint8Array {
 /** Clears the time of a wrapped command, because its idempotency envelope carries the time. */
 function encodeInner(command: KvIdempotentWrite): Uint8Array {
   const hasTtl = command.kind !== 'delete-range' && command.ttlStartMs !== undefined
-  return encodeKvCommand(hasTtl ? extended(command, { ttlStartMs: 0 }) : command)
+  return encodeKvCommand(hasTtl ? { ...command, ttlStartMs: 0 } : command)
 }
 
 /** Never throws, and enforces every limit because the sender may be another release. Values are views of `bytes`. */
@@ -244,7 +244,7 @@ function decodeWrapped(bytes: Uint8Array): KvCommand | string {
   if (command.kind === 'delete-range' || command.ttlStartMs === undefined)
     return { kind: 'once', rangeEpoch, once, proposedMs, command }
   if (command.ttlStartMs !== 0) return 'the inner command must not have its own time'
-  return { kind: 'once', rangeEpoch, once, proposedMs, command: extended(command, { ttlStartMs: proposedMs }) }
+  return { kind: 'once', rangeEpoch, once, proposedMs, command: { ...command, ttlStartMs: proposedMs } }
 }
 
 /** Whether the format or flags come from a newer release. A truncated header is malformed in every release. */

@@ -1,6 +1,6 @@
 /** Encodes the records in a reply: 4 count, then for each 2 key length, 8 revision, 4 value length, key, value. */
 import type { Key } from '../../../shard-map/index.ts'
-import { extended, LIMITS } from '../../base/index.ts'
+import { LIMITS } from '../../base/index.ts'
 import type { ByteReader, ByteWriter } from '../../machine/index.ts'
 
 /** A record in a reply. `value` is empty for a keys-only request. */
@@ -51,6 +51,6 @@ export function writeTtls(writer: ByteWriter, items: readonly Item[]): void {
 export function readTtls(reader: ByteReader, items: Item[]): void {
   for (let i = 0; i < items.length; i++) {
     const left = reader.u32()
-    if (left > 0) items[i] = extended(items[i] as Item, { expiresInSeconds: left - 1 })
+    if (left > 0) items[i] = { ...(items[i] as Item), expiresInSeconds: left - 1 }
   }
 }

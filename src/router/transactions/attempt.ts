@@ -40,7 +40,7 @@
  * `src/store/contention/contention-manager.ts` lists what saves work on hot keys. Safety does not depend on any of it.
  */
 import type { Key, Shard } from '../../../shard-map/index.ts'
-import { appended, extended, present, rangeContains } from '../../base/index.ts'
+import { appended, present, rangeContains } from '../../base/index.ts'
 import {
   ATTEMPT_ID_CHARS,
   COMMIT_RETENTION_MS,
@@ -224,7 +224,7 @@ export class Attempt {
     const { deadlineMs, retry } = this.#shared
     const elsewhere = this.#prepared
     const parts = elsewhere.map(({ name: { part, number }, partition: { span } }) => ({ part, number, span }))
-    const once = retry && extended(retry.envelope(), { results: this.#resultsToStore(elsewhere) })
+    const once = retry && { ...retry.envelope(), results: this.#resultsToStore(elsewhere) }
     const receipts = this.#staged === undefined ? this.#shared.receipts?.items : undefined
     const commit = { parts, transaction: primary.transaction, once, receipts }
     const attempt = this.#attempt

@@ -1,5 +1,5 @@
 import type { Clock, ClusterTime, MemoryBudget, Random } from '../../base/index.ts'
-import { EMPTY_BYTES, extended, LIMITS } from '../../base/index.ts'
+import { EMPTY_BYTES, LIMITS } from '../../base/index.ts'
 import {
   clientTooOld,
   type ErrorValue,
@@ -510,5 +510,5 @@ async function pageOf(view: View, request: ViewRequest & { readonly kind: 'scan-
 function itemOf({ clusterMs }: View, key: DataKey, stored: Uint8Array, keysOnly: boolean): Item {
   const { value, revision, dueMs } = readRecord(stored)
   const item = { key, value: keysOnly ? EMPTY_BYTES : value, revision }
-  return dueMs === undefined ? item : extended(item, { expiresInSeconds: secondsLeft(dueMs, clusterMs) })
+  return dueMs === undefined ? item : { ...item, expiresInSeconds: secondsLeft(dueMs, clusterMs) }
 }

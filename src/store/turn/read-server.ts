@@ -1,11 +1,4 @@
-import {
-  type Clock,
-  type ClusterTime,
-  EMPTY_BYTES,
-  extended,
-  LIMITS,
-  type SuspendAwareClock,
-} from '../../base/index.ts'
+import { type Clock, type ClusterTime, EMPTY_BYTES, LIMITS, type SuspendAwareClock } from '../../base/index.ts'
 import {
   type Access,
   decodeTransactionRecord,
@@ -251,7 +244,7 @@ export class ReadServer {
   #withTtls(replica: Replica, records: readonly (KvRecord | undefined)[]): readonly (Found | undefined)[] {
     for (const record of records) {
       if (record?.dueMs === undefined) continue
-      return records.map((each) => each && extended(each, this.#remainingTtl(replica, each)))
+      return records.map((each) => each && { ...each, ...this.#remainingTtl(replica, each) })
     }
     return records
   }
@@ -284,7 +277,7 @@ export class ReadServer {
         const record = readRecord(value)
         const item = { key, value: request.keysOnly ? EMPTY_BYTES : record.value, revision: record.revision }
         const isLimited = record.dueMs !== undefined && request.withTtls === true
-        return isLimited ? extended(item, this.#remainingTtl(replica, record)) : item
+        return isLimited ? { ...item, ...this.#remainingTtl(replica, record) } : item
       })
       if (request.trace !== undefined) this.#traces.read(replica, call, confirmedMs)
       call.respond({

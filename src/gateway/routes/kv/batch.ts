@@ -1,6 +1,5 @@
 /** `POST /batch`, in JSON or MessagePack. The whole batch is validated before any operation runs. */
 
-import { extended } from '../../../base/index.ts'
 import type { BatchItemResponse, GetResponse } from '../../../router/index.ts'
 import {
   type DocumentType,
@@ -76,7 +75,7 @@ export async function runBatch(exchange: Exchange): Promise<void> {
     const isPlain = isPlainJson(exchange, responseType, bytes)
     const results = found.map((record) => {
       const result = resultOf(foundResult(record), isPlain ? 'json' : 'msgpack', exchange.requestId)
-      return batch.lifetimes ? extended(result, { expiresIn: record?.expiresInSeconds }) : result
+      return batch.lifetimes ? { ...result, expiresIn: record?.expiresInSeconds } : result
     })
     if (isPlain) exchange.sendJson(200, { results })
     else await sendByteResults(exchange, responseType, {}, results, bytes)
@@ -122,7 +121,7 @@ async function read(
   const keys = operations.map(({ key }) => key)
   const options = { timeoutMs, signal, memory }
   if (snapshot !== undefined) return await (await router.findSnapshot(snapshot, options)).getMany(keys, options)
-  return await router.getMany(keys, extended(options, { consistency: 'linearizable', withTtls: lifetimes }))
+  return await router.getMany(keys, { ...options, consistency: 'linearizable', withTtls: lifetimes })
 }
 
 function foundResult(record: GetResponse['found']): KvOperationResult {

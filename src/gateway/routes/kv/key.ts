@@ -5,7 +5,7 @@
 
 import { z } from 'zod'
 import type { Key } from '../../../../shard-map/index.ts'
-import { extended, LIMITS } from '../../../base/index.ts'
+import { LIMITS } from '../../../base/index.ts'
 import type { GetResponse, Served } from '../../../router/index.ts'
 import { bodyFields } from '../../encoding/document.ts'
 import { itemPieces, jsonItem, jsonKey } from '../../encoding/json-bytes.ts'
@@ -214,7 +214,7 @@ export async function putKey(exchange: Exchange): Promise<void> {
   exchange.revision(result.revision)
   ttlHeader(exchange, ttlSeconds)
   if (isRaw) exchange.sendEmpty(204)
-  else exchange.sendJson(200, extended(jsonKey(key), { revision: result.revision, expiresIn: ttlSeconds }))
+  else exchange.sendJson(200, { ...jsonKey(key), revision: result.revision, expiresIn: ttlSeconds })
 }
 
 export async function getKey(exchange: Exchange): Promise<void> {

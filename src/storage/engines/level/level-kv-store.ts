@@ -25,7 +25,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
-import { assert, extended, isError, present } from '../../../base/index.ts'
+import { assert, isError, present } from '../../../base/index.ts'
 import { DataStoreError, type ViewHolder } from '../../data-store.ts'
 import { tableBytesFor } from '../../disk/file-sizes.ts'
 import { removeOwnFiles } from '../../files/index.ts'
@@ -316,7 +316,7 @@ export class LevelKvStore implements KvStore {
     return undoSnapshot(
       {
         getMany: (keys) => this.#reads.getMany(keys, check),
-        iterate: (range, options) => this.#reads.iterate(range, extended(options, { keysOnly: false }), check),
+        iterate: (range, options) => this.#reads.iterate(range, { ...options, keysOnly: false }, check),
       },
       this.#coordinator.retain(ranges, holder),
     )
