@@ -134,7 +134,7 @@ export class Reservations {
     const untilMs = isOptional ? lastOptionalWaitMs(call, ticket) : lastWaitMs(call)
     // The commit of a rerun asks again, and knows less about the time that it needs.
     const earlierMs = own?.isOpen === false ? (own.turn?.turnMs ?? 0) : 0
-    const turnMs = Math.max(contender.turnMs, Math.min(earlierMs, ticket?.remainingMs ?? 0))
+    const turnMs = Math.max(contender.turnMs, earlierMs)
     const reservation = new Reservation(wait, { ...contender, rank, turnMs, takesLocks, isOptional, isLost }, untilMs)
     reservation.hasMetReaders = own?.hasMetReaders === true
     // The age counts too, because a wait that has timed out leaves no turn behind.
@@ -189,7 +189,7 @@ export class Reservations {
     if (used === undefined) return
     used.hasMetReaders ||= result === 'busy'
     const willRetry = result === 'conflict' || result === 'busy'
-    if (willRetry && used.turn !== undefined) used.untilMs = this.#clock.nowMs() + turnLengthMs(used, used.turn)
+    if (willRetry && used.turn !== undefined) used.untilMs = turnEndMs(used, used.turn, this.#clock.nowMs())
     else used.isOver = true
   }
 
@@ -250,7 +250,7 @@ export class Reservations {
     reservation.wait = undefined
     if (turn !== undefined) {
       reservation.isOpen = !turn.isReturning && (turn.id === undefined || turn.isLost())
-      reservation.untilMs = this.#clock.nowMs() + turnLengthMs(reservation, turn)
+      reservation.untilMs = turnEndMs(reservation, turn, this.#clock.nowMs())
     } else if (reservation.isOvertaken && call.request.kind === 'write') {
       // Prepares that are already queued would take the keys before the write is proposed.
       reservation.rank = Math.min(reservation.rank, this.#clock.wallMs())
@@ -284,7 +284,7 @@ export class Reservations {
     const errorMs = arrivedWallMs - ageMs - startedMs
     // The fraction breaks ties.
     const rank = startedMs + CLOCK_STEP_MS * Math.round(errorMs / CLOCK_STEP_MS) + (id ?? 0) / 2 ** 32
-    const turnMs = Math.min(2 * workMs, remainingMs, LIMITS.requestTimeoutMsMax)
+    const turnMs = Math.min(2 * workMs, LIMITS.requestTimeoutMsMax)
     return { id, isReturning, rank, deadlineMs: arrivedMs + remainingMs, turnMs }
   }
 
@@ -356,8 +356,8 @@ export class Reservations {
   }
 }
 
-function turnLengthMs({ isOpen }: Reservation, { turnMs }: Contender): number {
-  return TURN_MARGIN_MS + (isOpen ? 0 : turnMs)
+function turnEndMs({ isOpen }: Reservation, { turnMs, deadlineMs }: Contender, nowMs: number): number {
+  return TURN_MARGIN_MS + (isOpen ? nowMs : Math.min(nowMs + turnMs, Math.max(nowMs, deadlineMs)))
 }
 
 function lastWaitMs({ arrivedMs, deadlineMs }: Call): number {

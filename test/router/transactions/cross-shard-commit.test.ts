@@ -150,6 +150,40 @@ for (const contested of ['a', 'x']) {
   })
 }
 
+test('a transaction that has read and will run again never jumps its queue', async () => {
+  await TestCluster.with(OPTIONS, async (cluster) => {
+    let hasJumped = false
+    for (const store of cluster.runningStores()) {
+      const submit = store.submit.bind(store)
+      store.submit = (call) => {
+        const { request } = call
+        if (request.kind !== 'write' || decodeKvCommand(request.command).kind !== 'prepare') return submit(call)
+        hasJumped ||= request.isOverdue === true
+        const read = {
+          kind: 'get',
+          shard: request.shard,
+          rangeEpoch: request.rangeEpoch,
+          consistency: 'stale',
+          keys: [],
+        } as const
+        store.request(read, 5_000, (reply) =>
+          call.respond(reply.kind === 'get' ? { ...reply, kind: 'write', result: { kind: 'locks-full' } } : reply),
+        )
+      }
+    }
+    const writes = writing(put('a', '1'), put('x', '1'))
+    const reads = [{}, { checks: [{ key: 'b', revision: 0 }] }, { ranges: [{ start: 'b', end: 'c', found: [] }] }]
+    const jumps: boolean[] = []
+    for (const [id, read] of reads.entries()) {
+      hasJumped = false
+      const turn = { id, startedMs: Date.now(), ageMs: 0, runMs: 1 }
+      await failure(cluster.router.commit({ ...writes, ...read }, { turn, timeoutMs: 2_000 }))
+      jumps.push(hasJumped)
+    }
+    assert.deepEqual(jumps, [true, false, false])
+  })
+})
+
 /** Loses the response to the next commit record, after or without applying it. */
 function loseAnswerToDecision(cluster: TestCluster, isTaken: boolean): { count: number } {
   const lost = { count: 0 }

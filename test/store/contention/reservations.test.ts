@@ -223,6 +223,17 @@ test('a turn that is asked for again ends by the deadline of its transaction', (
   assert.deepEqual([admitsAfter(250), admitsAfter(100)], [false, true])
 })
 
+test('a turn that is granted late ends by the deadline of its transaction', () => {
+  const leader = new Leader()
+  leader.lose('first', commit('k', 'k'), leader.ticket(1, 0, { workMs: 2_000 }))
+  leader.lose('late', commit('k', 'k'), leader.ticket(2, 0, { workMs: 5_000 }))
+  const admitsAfter = (ms: number) => {
+    leader.clock.advance(ms)
+    return leader.admits(commit('k', 'k'), { ticket: leader.ticket(3) })
+  }
+  assert.deepEqual([admitsAfter(9_900), admitsAfter(200)], [false, true])
+})
+
 test('a transaction that takes an open turn does not inherit its length', () => {
   const leader = new Leader()
   leader.lose('slow', prepare('k', 'k'), leader.ticket(1, 0, { isReturning: false, workMs: 1_000 }))
