@@ -70,7 +70,7 @@ function bootstrap(map: ShardMap, change: MapChange & { kind: 'bootstrap' }): Ap
   const next: ShardMap = {
     version: map.version + 1,
     placement: change.placement,
-    shards: [...change.shards].sort((a, b) => (a.start < b.start ? -1 : 1)),
+    shards: change.shards.toSorted((a, b) => (a.start < b.start ? -1 : 1)),
     stores: stores.sort((a, b) => (a.id < b.id ? -1 : 1)),
   }
   const [problem] = [

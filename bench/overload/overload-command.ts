@@ -124,7 +124,7 @@ function growthOf(samples: readonly number[]): number | undefined {
 }
 
 function median(samples: readonly number[]): number | undefined {
-  return [...samples].sort((left, right) => left - right)[Math.floor(samples.length / 2)]
+  return samples.toSorted((left, right) => left - right)[Math.floor(samples.length / 2)]
 }
 
 async function overload(

@@ -70,7 +70,7 @@ const OUTAGE_MEDIAN_MS_MAX = 500
 const OUTAGE_MS_MAX = 1_000
 
 export function failoverVerdicts({ loadedMs, elections, outagesMs }: FailoverFigures): Verdict[] {
-  const sorted = [...outagesMs].sort((one, other) => one - other)
+  const sorted = outagesMs.toSorted((one, other) => one - other)
   const outage = (ms = Number.NaN, which: string, maxMs: number): Verdict => ({
     what: `${(ms / 1000).toFixed(2)} s until every shard takes writes again, ${which} of ${sorted.length} (goal: ${maxMs / 1000} s)`,
     reached: ms <= maxMs,

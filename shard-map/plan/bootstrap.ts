@@ -58,7 +58,7 @@ export function planBootstrap(options: {
   readonly replicas: number
   readonly shards?: number
 }): BootstrapPlan {
-  const stores = [...options.stores].sort((a, b) => (a.id < b.id ? -1 : 1))
+  const stores = options.stores.toSorted((a, b) => (a.id < b.id ? -1 : 1))
   const count = options.shards ?? BOOTSTRAP_SHARDS_DEFAULT
   const placement = planPlacementShard(
     stores.map((store) => store.id),

@@ -152,10 +152,7 @@ export async function composeNode(options: NodeOptions, storage: NodeStorage): P
   const { id, clock, shared } = options
   const closers = new Closers()
   closers.add(() => storage.release())
-  let fail: (error: Error) => void = () => {}
-  const failed = new Promise<Error>((resolve) => {
-    fail = resolve
-  })
+  const { promise: failed, resolve: fail } = Promise.withResolvers<Error>()
   try {
     // 1. Open the resources. The broker can reject the probe long before step 3 awaits it and reports the failure.
     const probeOpening = shared?.openProbeTransport()

@@ -36,7 +36,7 @@ import { describeSnapshots, type EventsPort, type Gateway } from '../gateway/ind
 import { ModuleHost } from '../machine-modules/index.ts'
 import { createMetrics, type MetricsPage, takeCpuProfile, takeHeapProfile } from '../observe/index.ts'
 import { defaultCacheBytes, engineOfDirectory } from '../storage/index.ts'
-import { COMMIT, systemClock, systemRandom, uniqueName, VERSION } from '../system/index.ts'
+import { COMMIT, requireSupportedNode, systemClock, systemRandom, uniqueName, VERSION } from '../system/index.ts'
 import { openNatsTransport } from '../transport/index.ts'
 import { runAll } from './closers.ts'
 import { DynamicSettings } from './dynamic-settings.ts'
@@ -99,6 +99,7 @@ export async function startNode(
   host?: Host,
   onListening?: (reload: Reload) => void,
 ): Promise<RunningStoreNode> {
+  requireSupportedNode()
   const config = withDirectoryEngine(given, sources)
   const listens = host === undefined || sources.get('gateway.listen') !== 'default'
   const gatewayOptions = { ...loadGatewaySettings(config, host), ...(listens ? {} : { listen: undefined }) }

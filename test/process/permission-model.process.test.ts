@@ -8,7 +8,6 @@ import { promisify } from 'node:util'
 import { ROOT } from '../support/places.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 
-const FLAG = process.allowedNodeEnvironmentFlags.has('--permission') ? '--permission' : '--experimental-permission'
 const PROGRAM = `
   import { createCluster, openStore, startStore } from 'flotilla'
   const dir = process.argv[1]
@@ -25,7 +24,13 @@ const PROGRAM = `
 
 test('a store with a directory names the permission model before it creates a file, and one in memory starts', async (t) => {
   const root = temporaryDirectory(t)
-  const flags = [FLAG, '--allow-fs-read=*', `--allow-fs-write=${root}`, '--allow-addons', '--input-type=module']
+  const flags = [
+    '--permission',
+    '--allow-fs-read=*',
+    `--allow-fs-write=${root}`,
+    '--allow-addons',
+    '--input-type=module',
+  ]
   const { stdout } = await promisify(execFile)(process.execPath, [...flags, '-e', PROGRAM, path.join(root, 'data')], {
     cwd: ROOT,
   })

@@ -6,13 +6,12 @@
  */
 import { appendFileSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { buildInfoOf } from './build-info.mjs'
 import { DirectImports } from './direct-imports.mjs'
 import { toLineMap } from './line-map.mjs'
 
-const ROOT = path.resolve(path.dirname(fileURLToPath(import.meta.url)), '../..')
+const ROOT = path.resolve(import.meta.dirname, '../..')
 const LIBRARY = 'dist/library'
 const WORKERS = 'dist/library/workers'
 const PROGRAM = 'dist/tools/program'

@@ -5,9 +5,8 @@
  */
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
-import { fileURLToPath } from 'node:url'
 
-const ROOT = path.resolve(path.dirname(fileURLToPath(import.meta.url)), '../..')
+const ROOT = path.resolve(import.meta.dirname, '../..')
 const COMPILED = path.join(ROOT, 'dist')
 const TYPES = path.join(COMPILED, 'types')
 const STATEMENT = /^(?:import|export)(?: type)? \{([^}]*)\} from '(\.[^']+)';$/gm

@@ -102,12 +102,7 @@ async function startTogether(
   start: (id: string, beforeConnect: () => Promise<void>) => Promise<void>,
 ): Promise<void> {
   let opened = 0
-  let connect = (): void => {}
-  let abort = (_error: unknown): void => {}
-  const allOpen = new Promise<void>((resolve, reject) => {
-    connect = resolve
-    abort = reject
-  })
+  const { promise: allOpen, resolve: connect, reject: abort } = Promise.withResolvers<void>()
   const beforeConnect = (): Promise<void> => {
     if (++opened === ids.length) connect()
     return allOpen

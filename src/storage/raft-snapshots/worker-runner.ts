@@ -152,10 +152,7 @@ class WorkerExport implements SnapshotExport {
     try {
       await ready
       if (this.#failure !== undefined) return
-      let onEnd = (): void => {}
-      const ended = new Promise<void>((resolve) => {
-        onEnd = resolve
-      })
+      const { promise: ended, resolve: onEnd } = Promise.withResolvers<void>()
       await run(() => this.#connect(onEnd))
       // The port and the task's result are not ordered.
       await ended

@@ -54,10 +54,7 @@ export async function discoverCluster(options: DiscoveryOptions): Promise<Discov
   const servers = shownServers(options.servers)
   const connection = await toConnectionOptions(options, 'flotilla discovery')
   const startedMs = clock.nowMs()
-  let abort: (error: TransportError) => void = () => {}
-  const absent = new Promise<never>((_, reject) => {
-    abort = reject
-  })
+  const { promise: absent, reject: abort } = Promise.withResolvers<never>()
   const onAllFailed = (reason: string): void => {
     if (clock.nowMs() - startedMs >= BROKER_WAIT_MS) abort(noBroker(servers, reason))
   }

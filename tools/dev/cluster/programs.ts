@@ -4,9 +4,8 @@
  */
 import { existsSync, readdirSync, statSync } from 'node:fs'
 import path from 'node:path'
-import { fileURLToPath } from 'node:url'
 
-const HERE = path.dirname(fileURLToPath(import.meta.url))
+const HERE = import.meta.dirname
 /** Compiled tests always run the build. */
 const IS_BUILT = import.meta.url.endsWith('.js')
 const ROOT = path.resolve(HERE, IS_BUILT ? '../../../..' : '../../..')

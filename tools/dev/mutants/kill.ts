@@ -177,7 +177,7 @@ async function confirm({ directory, baseline }: Workspace, file: string, testNam
 
 /** Runs a file, or its tests of one name, until the first failure. A run that fails after a pause is repeated. */
 export async function runTests(directory: string, file: string, testName?: string): Promise<ChildResult> {
-  const pattern = testName?.replace(/[$()*+.?[\\\]^{|}]/g, '\\$&')
+  const pattern = testName && RegExp.escape(testName)
   const words = [
     `--import=${compiled(SEEDER)}`,
     `--test-reporter=${compiled(REPORTER)}`,

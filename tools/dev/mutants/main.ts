@@ -1,7 +1,6 @@
 /** `npm run mutants`: applies each mutant to a copy of the sources and checks that the simulator or a test kills it. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { isInGate } from '../test-runner/suites.ts'
 import { Baseline } from './baseline.ts'
@@ -36,7 +35,7 @@ const HELP = `Usage: npm run mutants -- [options]
 A run may be paused or interrupted at any time. Completed verdicts are kept.
 Exit codes: 0 every mutant was killed or is known to survive, 1 one was not, 2 usage.`
 
-const ROOT = path.resolve(path.dirname(fileURLToPath(import.meta.url)), '../../..')
+const ROOT = path.resolve(import.meta.dirname, '../../..')
 const RESULTS = 'tools/dev/mutants/RESULTS.md'
 const TESTS_PER_SIMULATION = 4
 const EXIT_INTERRUPTED = 130

@@ -47,7 +47,7 @@ export class WorkingCopy {
       entryPoints: files.filter((file) => file.endsWith('.ts')),
       outbase: '.',
       outdir: COMPILED,
-      target: 'es2022',
+      target: 'node26',
       logLevel: 'silent',
       write: false,
     })

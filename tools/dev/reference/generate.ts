@@ -1,10 +1,9 @@
 /** `npm run reference`: writes the reference pages into the repository. */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { referencePages } from './pages.ts'
 
-const root = path.resolve(path.dirname(fileURLToPath(import.meta.url)), '../../..')
+const root = path.resolve(import.meta.dirname, '../../..')
 for (const [name, text] of await referencePages()) {
   const file = path.join(root, name)
   mkdirSync(path.dirname(file), { recursive: true })

@@ -2,7 +2,6 @@
  * Results of single seeds in words: a run, a failure with the command that replays it. Whole campaigns are `totals.ts`.
  */
 import { execFileSync } from 'node:child_process'
-import { fileURLToPath } from 'node:url'
 import type { SimulationFailure, SimulationResult } from '../../../src/testing/index.ts'
 import type { SeedJob } from './seed-job.ts'
 
@@ -69,7 +68,7 @@ export function countsText(counts: Readonly<Record<string, number>>): string {
 
 export function commit(): string {
   try {
-    const cwd = fileURLToPath(new URL('.', import.meta.url))
+    const cwd = import.meta.dirname
     return execFileSync('git', ['describe', '--always', '--dirty'], { cwd, encoding: 'utf8', stdio: 'pipe' }).trim()
   } catch {
     // An installed package has no history.

@@ -403,7 +403,7 @@ export class HttpTransport {
     if (request.signal?.aborted === true) return { endpoint, reason: 'aborted', isTimeout: false, maybeSent: false }
     const { method, path } = request
     const leftMs = Math.max(1, Math.ceil(deadlineMs - this.#timers.nowMs()))
-    const headers: Record<string, string> = Object.assign({}, this.#headers, request.headers)
+    const headers: Record<string, string> = { ...this.#headers, ...request.headers }
     headers['flotilla-timeout-ms'] ??= String(Math.min(leftMs, GATEWAY_TIMEOUT_MS_MAX))
     if (this.#binding !== undefined) headers[CLUSTER_HEADER] ??= this.#binding.identity
     // CSRF middleware takes a request without a type for a form.

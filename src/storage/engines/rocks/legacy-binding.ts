@@ -95,8 +95,9 @@ async function probe(file: string, binary: string): Promise<void> {
 
 function runChild(args: readonly string[]): Promise<{ output: string; exitReason: string }> {
   return new Promise((resolve, reject) => {
-    // A plain Node: loaders of the parent would only slow the probe down.
-    const child = spawn(process.execPath, ['-e', PROBE, ...args], { stdio: ['ignore', 'pipe', 'ignore'], env: {} })
+    // Loaders of the parent would only slow the probe down. A preloaded allocator makes the package abort.
+    const env = { ...process.env, NODE_OPTIONS: '' }
+    const child = spawn(process.execPath, ['-e', PROBE, ...args], { stdio: ['ignore', 'pipe', 'ignore'], env })
     let output = ''
     child.stdout.on('data', (text: Buffer) => {
       output += text.toString()
