@@ -47,6 +47,8 @@ export interface Backend extends Reader {
   readonly followsOnRejection?: boolean
   get(key: Key, call: CallContext): Promise<OwnedBytes | undefined>
   getEntry(key: Key, call: CallContext): Promise<EntryOf | undefined>
+  /** Reads keys with their revisions and TTLs. */
+  getEntries(keys: readonly Key[], call: CallContext): Promise<(Omit<EntryOf, 'key'> | undefined)[]>
   put(operation: Operation<'put'>, call: CallContext): Promise<{ readonly revision: number }>
   increment(operation: Operation<'increment'>, call: CallContext): Promise<number>
   touch(operation: Operation<'touch'>, call: CallContext): Promise<boolean>

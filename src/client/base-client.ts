@@ -260,7 +260,14 @@ export class BaseClient implements Client {
     this.#checkOpen()
     const world = present(this.#world, 'the clock of this client')
     this.#locks ??= new Locks(this, world, this.#coordinate)
-    return { namespace: EMPTY_BYTES, world, locks: this.#locks, track: (options, acquire) => acquire(options) }
+    return {
+      namespace: EMPTY_BYTES,
+      world,
+      locks: this.#locks,
+      getEntries: async (keys, options) =>
+        await this.#send('read', this.#begin('getMany', options), (backend, own) => backend.getEntries(keys, own)),
+      track: (options, acquire) => acquire(options),
+    }
   }
 
   readonly #coordinate: SendOperation = async (name, target, fields, options) => {

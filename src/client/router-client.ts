@@ -87,6 +87,15 @@ class RouterBackend implements Backend {
     return this.#call('getMany', call, (options) => this.#router.getMany(keys, { ...options, consistency }), copyValues)
   }
 
+  getEntries(keys: readonly Key[], call: CallContext): Promise<(EntryOf | undefined)[]> {
+    return this.#call(
+      'getMany',
+      call,
+      (options) => this.#router.getMany(keys, { ...options, consistency: 'linearizable', withTtls: true }),
+      (found) => found.map((each, i) => each && entryOf(keys[i] as Key, each)),
+    )
+  }
+
   put(
     { key, value, condition, ttlSeconds, keepTtl }: Operation<'put'>,
     call: CallContext,

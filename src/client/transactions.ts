@@ -165,11 +165,14 @@ async function runAttempt<T>(
 
 function toTimeout(leftMs: number): number {
   if (leftMs > 0) return Math.max(1, leftMs)
-  const message = 'the transaction timed out; nothing was written'
+  const message = 'the transaction timed out; none of its own writes was applied'
   throw transient('TIMEOUT', message, 'increase the timeout, or make the transaction smaller')
 }
 
 function conflictError(attempts: number): FlotillaError {
-  const message = `the transaction conflicted with other writes in all ${attempts} attempts; nothing was written`
-  return transient('TRANSACTION_CONFLICT', message, 'retry with backoff, or make the transaction smaller')
+  const message = `the transaction conflicted with other writes in all ${attempts} attempts; none of its own writes was applied`
+  const hint =
+    'retry with backoff, or make it smaller; a write in its function that bypasses tx, such as that of a collection ' +
+    'without .in(tx), conflicts with its reads and was applied in each attempt'
+  return transient('TRANSACTION_CONFLICT', message, hint)
 }

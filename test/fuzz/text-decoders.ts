@@ -29,7 +29,8 @@ import { decodeReceipt } from '../../src/protocol/coordination/index.ts'
 import { decodeLock, encodeLock } from '../../src/protocol/coordination/lock-value.ts'
 import { FlotillaError } from '../../src/protocol/index.ts'
 import { parseDefinition } from '../../src/recipes/collection/definition.ts'
-import { Layout, parseRecord } from '../../src/recipes/collection/layout.ts'
+import { Layout } from '../../src/recipes/collection/layout.ts'
+import { parseExact, parseRecord, recordText } from '../../src/recipes/collection/record-json.ts'
 import { decodeSnapshotId, encodeSnapshotId } from '../../src/router/read-snapshots/snapshot-id.ts'
 import { decodeToken, encodeToken } from '../../src/router/watch/watch-token.ts'
 import { formatHistory, parseHistory } from '../../src/testing/index.ts'
@@ -124,15 +125,23 @@ export const TEXT_DECODERS: readonly Decoder[] = [
   {
     name: 'definition of a collection',
     covers: ['src/recipes/collection/definition.ts#parseDefinition'],
-    decode: (bytes) => parseDefinition(bytes, 'c').indexes.every((index) => LAYOUT.entry(index, 'id', RECORD) !== ''),
+    decode: (bytes) =>
+      parseDefinition(bytes, 'c').indexes.every((index) => !LAYOUT.keysOf(index, 'id', RECORD).includes('')),
     seeds: [bytesOf(JSON.stringify({ format: 1, indexes: [INDEX], dropped: ['old'] }))],
     allows: isRefusal,
   },
   {
     name: 'record of a collection',
-    covers: ['src/recipes/collection/layout.ts#parseRecord'],
-    decode: (bytes) => typeof LAYOUT.entry(INDEX, 'id', parseRecord(bytes)) === 'string',
-    seeds: [bytesOf(JSON.stringify(RECORD)), bytesOf('{"a":true,"b":{"c":"\\ud800"}}')],
+    covers: ['parseRecord', 'parseExact'].map((name) => `src/recipes/collection/record-json.ts#${name}`),
+    decode: (bytes) =>
+      [parseRecord(bytes), parseExact(recordText(bytes))].every(
+        (record) => LAYOUT.keysOf(INDEX, 'id', record).length > 0,
+      ),
+    seeds: [
+      bytesOf(JSON.stringify(RECORD)),
+      bytesOf('{"a":1.50,"b":{"c":1e3}}'),
+      bytesOf('{"a":true,"b":{"c":"\\ud800"}}'),
+    ],
   },
   {
     name: 'HTTP target',

@@ -187,7 +187,6 @@ export class HttpBackend implements Backend {
     return results.map((result) => unwrap(result).value)
   }
 
-  /** Reads keys with their revisions and TTLs. */
   async getEntries(keys: readonly Key[], call: CallContext): Promise<(Omit<EntryOf, 'key'> | undefined)[]> {
     const gets = keys.map((key) => ({ kind: 'get', key }) as const)
     const { results, attachment } = await this.#sendBatch(gets, { lifetimes: true }, false, call)

@@ -1,6 +1,7 @@
-/** Gives recipes access to the leases of a client, through any number of namespaces. */
+/** Gives recipes access to the leases and bulk reads of a client, through any number of namespaces. */
+import type { Key } from '../../../shard-map/index.ts'
 import type { ClientWorld } from '../transactions.ts'
-import type { Lock, LockOptions } from '../types.ts'
+import type { EntryOf, Lock, LockOptions, RequestOptions } from '../types.ts'
 import type { Locks } from './locks.ts'
 
 export const CLIENT_SCOPE: unique symbol = Symbol.for('flotilla.client')
@@ -9,6 +10,8 @@ export interface ClientScope {
   readonly namespace: Uint8Array
   readonly world: ClientWorld
   readonly locks: Locks
+  /** Reads up to 1,000 keys, which include any namespace, with their revisions and TTLs. */
+  getEntries(keys: readonly Key[], options: RequestOptions): Promise<(Omit<EntryOf, 'key'> | undefined)[]>
   /** Runs an acquisition so that closing a namespace cancels it, or releases its lock. */
   track<Held extends { readonly lock?: Lock }>(
     options: LockOptions,

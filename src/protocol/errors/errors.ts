@@ -64,7 +64,7 @@ export type ErrorCode =
  * - `range-discarded`: a read overlaps a range that was discarded from its snapshot. The rest remains readable.
  * - `record-exists`: `create` found a record with the same id in the collection.
  * - `unique-violation`: two records would have, or have, the same value in a unique index.
- * - `invalid-record`: an index cannot be built, because a record cannot have an entry in it.
+ * - `invalid-record`: a record of a collection cannot be read, or cannot have its entries in an index that is being built.
  * - `index-not-ready`: a query names an index that has not been built.
  */
 export const ERROR_REASONS = [

@@ -10,11 +10,13 @@
  * entry. It is written with each batch by compare-and-set. A builder that loses it waits while the winner advances.
  */
 import { LIMITS } from '../../base/index.ts'
-import type { BatchOperation, RequestOptions } from '../../client/index.ts'
+import type { BatchOperation, EntryOf, RequestOptions } from '../../client/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
-import { type Batch, readRecords, retrying, type StepResult, walk } from './batches.ts'
+import { type Batch, meanBytes, readRecords, retrying, type StepResult, walk } from './batches.ts'
 import { type Catalog, currentOf, type Version } from './definition.ts'
-import { entryTtl, type Index, parseRecord } from './layout.ts'
+import { entryTtl, type Index } from './layout.ts'
+import { parseExact, parseRecord, recordText } from './record-json.ts'
+import type { Judge } from './records.ts'
 import type { Duplicate, InvalidRecord, Progress } from './types.ts'
 import { type Read, readKeys } from './writes.ts'
 
@@ -50,6 +52,7 @@ export class RecordPass {
   readonly #catalog: Catalog
   readonly #repairs: boolean
   readonly #indexes: readonly Index[]
+  readonly #judge: Judge | undefined
   /** By entry key. */
   readonly #duplicates = new Map<string, { readonly index: string; readonly ids: string[] }>()
   /** The indexes that lack an entry for some record. */
@@ -59,7 +62,8 @@ export class RecordPass {
   /** By id, the entries that each record lacked in the last attempt, if its batch has not committed yet. */
   readonly #lacked = new Map<string, readonly Wanted[]>()
 
-  constructor(catalog: Catalog, repairs: boolean, indexes: readonly Index[]) {
+  constructor(catalog: Catalog, repairs: boolean, indexes: readonly Index[], judge: Judge | undefined) {
+    this.#judge = judge
     this.#catalog = catalog
     this.#repairs = repairs
     this.#indexes = indexes
@@ -81,6 +85,14 @@ export class RecordPass {
   get keysMax(): number {
     const conditions = 1 + 2 * this.#indexes.filter(({ unique }) => unique).length
     return Math.floor((LIMITS.batchOpsMax - 2) / Math.max(conditions, this.#indexes.length))
+  }
+
+  /** As for `keysMax`, by the entries that the record has. */
+  readonly weigh = ({ value }: EntryOf): number => {
+    const record = parseRecord(value)
+    const weightIn = (index: Index): number =>
+      this.#catalog.layout.keysOf(index, '', record).length * (index.unique ? 2 : 1)
+    return this.#indexes.reduce((sum, index) => sum + weightIn(index), 1)
   }
 
   /** `checkpoint` is written by compare-and-set if no record so far is a duplicate or invalid. */
@@ -113,7 +125,7 @@ export class RecordPass {
       if (this.#duplicates.size < LISTED_MAX) this.#duplicates.set(key, duplicate)
     }
     for (const record of invalid) {
-      this.#incomplete.add(record.index)
+      if (record.index !== undefined) this.#incomplete.add(record.index)
       if (this.invalid.length < LISTED_MAX) this.invalid.push(record)
     }
     return 'done'
@@ -150,7 +162,7 @@ export class RecordPass {
     if (key.startsWith(layout.entries)) return value && layout.idIn(value)
     if (!key.startsWith(layout.records)) return revision
     const record = parseRecord(value)
-    return JSON.stringify(this.#indexes.map((index) => layout.entry(index, '', record)))
+    return JSON.stringify(this.#indexes.map((index) => layout.keysOf(index, '', record)))
   }
 
   async #compare({ items, version, request, options }: Batch): Promise<Comparison> {
@@ -163,24 +175,35 @@ export class RecordPass {
       invalid: [],
       lacking: new Map(),
     }
+    const stored = version.definition.indexes
     const indexes = this.#indexes.filter((index) => currentOf(version.definition, index) !== undefined)
+    const judged = indexes.filter((index) => this.#catalog.isBinding(index))
     const all: Wanted[] = []
     for (const { key: recordKey, value, revision, expiresIn } of items) {
       const id = layout.idOf(recordKey)
       if (id !== undefined) result.lacking.set(id, [])
-      const record = parseRecord(value)
-      for (const index of indexes) {
-        const key = id === undefined ? undefined : layout.entry(index, id, record)
-        const problem = id === undefined ? 'its id is not UTF-8' : record === undefined ? 'it is not JSON' : undefined
-        const message = typeof key === 'object' ? key.message : problem
-        const shown = id ?? new TextDecoder().decode(recordKey).slice(layout.records.length)
-        if (message !== undefined) result.invalid.push({ index: index.name, id: shown, message })
-        else if (typeof key === 'string') all.push({ index, key, id: shown, value, revision, expiresIn })
+      const record = parseExact(recordText(value))
+      if (id === undefined || record === undefined) {
+        const finding = {
+          id: layout.shownIdOf(recordKey),
+          message: id === undefined ? 'its id is not UTF-8' : 'it is not JSON',
+        }
+        result.invalid.push(
+          ...(indexes.length === 0 ? [finding] : indexes.map(({ name }) => ({ index: name, ...finding }))),
+        )
+        continue
       }
+      const entries = layout.entriesOf(stored, id, record)
+      for (const index of indexes) {
+        const keys = entries[stored.findIndex(({ name }) => name === index.name)] ?? []
+        if (!Array.isArray(keys)) result.invalid.push({ index: index.name, id, message: keys.message })
+        else for (const key of keys) all.push({ index, key, id, value, revision, expiresIn })
+      }
+      if (this.#judge !== undefined) result.invalid.push(...(await this.#judge(id, value, judged)))
     }
     const wanted = all.filter((each) => this.#mayLack(each))
     const entries = await readKeys(client, [...new Set(wanted.map(({ key }) => key))], request)
-    const holders = await this.#readHolders(wanted, entries, options)
+    const holders = await this.#readHolders(wanted, entries, meanBytes(items), options)
     for (const each of wanted) this.#compareEntry(each, entries.get(each.key) as Read, holders, result)
     return result
   }
@@ -195,6 +218,7 @@ export class RecordPass {
   async #readHolders(
     wanted: readonly Wanted[],
     entries: ReadonlyMap<string, Read>,
+    recordBytes: number,
     options: RequestOptions,
   ): Promise<Map<string, Holder>> {
     const { layout } = this.#catalog
@@ -205,11 +229,11 @@ export class RecordPass {
       if (each.index.unique && holder && holder !== each.id) named.set(holder, [...(named.get(holder) ?? []), each])
     }
     const holders = new Map<string, Holder>()
-    for await (const [id, stored] of readRecords(this.#catalog, [...named.keys()], options)) {
+    for await (const [id, stored] of readRecords(this.#catalog, [...named.keys()], recordBytes, options)) {
       const record = parseRecord(stored?.value)
       const read = { value: stored?.value, revision: stored?.revision ?? 0 }
       for (const { index, key } of named.get(id) ?? [])
-        holders.set(key, { ...read, id, isConfirmed: layout.entry(index, id, record) === key })
+        holders.set(key, { ...read, id, isConfirmed: layout.keysOf(index, id, record).includes(key) })
     }
     return holders
   }
@@ -254,6 +278,7 @@ export async function buildIndex(
   catalog: Catalog,
   index: Index,
   since: Version,
+  judge: Judge | undefined,
   report: (progress: Omit<Progress, 'total'>) => void,
   options: RequestOptions,
 ): Promise<FlotillaError | undefined> {
@@ -265,8 +290,11 @@ export async function buildIndex(
     const isValid = typeof after === 'string' && typeof done === 'number'
     return { ...(isValid ? { after, done } : { after: undefined, done: 0 }), revision: entry?.revision ?? 0 }
   }
+  // A record that the schema rejects is indexed as it is stored.
+  const judgeIndex: Judge | undefined =
+    judge && (async (...record) => (await judge(...record)).filter((each) => each.index !== undefined))
   for (let start = await retrying(catalog, options, read); ;) {
-    const pass = new RecordPass(catalog, true, [index])
+    const pass = new RecordPass(catalog, true, [index], judgeIndex)
     let { after, done } = start
     let isBuilding = true
     const step = async (batch: Batch): Promise<StepResult> => {
@@ -283,7 +311,11 @@ export async function buildIndex(
     }
     const range = { ...layout.allRecords, ...(after !== undefined && { start: `${layout.records}${after}\0` }) }
     const onDone = (): void => report({ phase: 'records', index: index.name, done })
-    const isAtEnd = await walk(catalog, { since, range, keysMax: pass.keysMax, step, onDone }, options)
+    const isAtEnd = await walk(
+      catalog,
+      { since, range, keysMax: pass.keysMax, weigh: pass.weigh, step, onDone },
+      options,
+    )
     if (!isBuilding) return undefined
     if (!pass.isComplete(index)) return buildFailed(layout.name, index, pass)
     if (isAtEnd) break
@@ -307,7 +339,7 @@ function buildFailed(collection: string, { name }: Index, { duplicates, invalid 
     code: 'PRECONDITION_FAILED',
     reason: isDuplicate ? 'unique-violation' : 'invalid-record',
     message: `the index ${name} of the collection ${collection} was not built: the records ${shown} ${problem}`,
-    hint: `correct or delete them and call build() again, or call dropIndex('${name}')`,
+    hint: `correct them with migrate(), update or del and call build() again, or call dropIndex('${name}')`,
     outcome: 'none',
     retryable: false,
     details: { collection, index: name, ids, duplicates, invalid },

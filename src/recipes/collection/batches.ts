@@ -1,16 +1,14 @@
 /** Walks a key range in small transactions, beside other writers and through short outages. */
-import { present } from '../../base/index.ts'
+import { LIMITS, present } from '../../base/index.ts'
 import type { Bytes, EntryOf, RequestOptions } from '../../client/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
-import type { Catalog, Version } from './definition.ts'
+import type { Catalog, Definition, Stored, Version } from './definition.ts'
 
 /** The default time for one batch, including its retries. */
 const STEP_MS = 30_000
 const BATCH_KEYS_MAX = 500
 const BATCH_BYTES_MAX = 4 * 1024 * 1024
 const RETRY_PAUSE_MS = 200
-const READ_RECORDS_FIRST = 8
-const READ_RECORDS_MAX = 60
 
 export interface Batch {
   readonly items: readonly EntryOf[]
@@ -31,6 +29,8 @@ export interface Walk {
   readonly range: { readonly prefix: string; readonly start?: Bytes }
   /** The most keys that one transaction can take. */
   readonly keysMax?: number
+  /** The conditions or writes that an item adds to the transaction, if that varies with its number of entries. */
+  readonly weigh?: (item: EntryOf, definition: Definition) => number
   readonly step: (batch: Batch) => Promise<StepResult>
   readonly onDone?: (items: readonly EntryOf[]) => void
 }
@@ -52,9 +52,17 @@ export async function walk(catalog: Catalog, plan: Walk, options: RequestOptions
         const version = found.length === 0 ? undefined : await catalog.load(request())
         catalog.requireClusterOf(plan.since)
         if (version === undefined) return found
+        if (version.definition.indexes.some(({ multiEntry }) => multiEntry)) {
+          let weight = 2
+          const excess = found.findIndex((item) => {
+            weight += plan.weigh?.(item, version.definition) ?? 0
+            return weight > LIMITS.batchOpsMax
+          })
+          if (excess > 0) found.length = limit = excess
+        }
         const batch = { items: found, version, request, options }
         const result = await plan.step(batch).catch((error: unknown): StepResult => {
-          if (!(error instanceof FlotillaError) || error.code !== 'BATCH_TOO_LARGE' || found.length === 1) throw error
+          if (!isTooLarge(error) || found.length === 1) throw error
           // The entries of the batch are too long, or lie in too many shards.
           keysMax = Math.ceil(found.length / 2)
           return 'conflict'
@@ -69,6 +77,10 @@ export async function walk(catalog: Catalog, plan: Walk, options: RequestOptions
     plan.onDone?.(items)
     range = { ...range, start: Uint8Array.of(...present(items.at(-1), 'the last key').key, 0) }
   }
+}
+
+export function isTooLarge(error: unknown): boolean {
+  return error instanceof FlotillaError && error.code === 'BATCH_TOO_LARGE'
 }
 
 function keptChanging({ layout }: Catalog): FlotillaError {
@@ -107,24 +119,29 @@ export async function retrying<T>(
   }
 }
 
-/** Reads records with their TTLs, a few at a time, so that large ones need bounded memory and time per step. */
+/** Reads records with their TTLs. `recordBytes` estimates their size, so that large ones need bounded memory and time per step. */
 export async function* readRecords(
   catalog: Catalog,
   ids: readonly string[],
+  recordBytes: number,
   options: RequestOptions,
-): AsyncIterable<readonly [id: string, record: EntryOf | undefined]> {
-  const { client, layout } = catalog
-  for (let done = 0, count = READ_RECORDS_FIRST; done < ids.length;) {
+): AsyncIterable<readonly [id: string, record: Stored | undefined]> {
+  const countFor = (bytes: number): number => Math.min(LIMITS.batchOpsMax, Math.ceil(BATCH_BYTES_MAX / bytes))
+  for (let done = 0, count = countFor(recordBytes); done < ids.length;) {
     const records = await retrying(catalog, options, (request) => {
-      const read = async (id: string) => [id, await client.getEntry(layout.records + id, request())] as const
       const group = ids.slice(done, done + count)
-      // This applies to a retry, because the records may be too large for the link.
-      count = Math.ceil(count / 8)
-      return Promise.all(group.map(read))
+      // This applies to a retry, because the records may be too large for the link or for one response.
+      count = Math.ceil(group.length / 16)
+      return catalog.readRecords(group, request()).catch((error: unknown) => {
+        if (isTooLarge(error) && group.length > 1) return []
+        throw error
+      })
     })
-    const bytes = records.reduce((sum, [, record]) => sum + (record?.value.length ?? 0), 1)
-    count = Math.min(READ_RECORDS_MAX, Math.ceil((records.length * BATCH_BYTES_MAX) / bytes))
-    done += records.length
-    yield* records
+    if (records.length > 0) count = countFor(meanBytes(records))
+    for (const record of records) yield [present(ids[done++], 'an id'), record]
   }
+}
+
+export function meanBytes(records: readonly (Stored | undefined)[]): number {
+  return records.reduce((sum, record) => sum + (record?.value.length ?? 0), 0) / Math.max(1, records.length)
 }

@@ -6,7 +6,8 @@
  * 1. The first write or `build` of a process that declares it adds it to the stored definition. Every write is
  *    conditional on the definition, so from then on all writers maintain the index (`definition.ts`, `writes.ts`).
  * 2. `build` fills in the entries of older records in small transactions (`backfill.ts`), and marks the index ready.
- *    An index of a collection without records is ready at once.
+ *    An index of a collection without records is ready at once. Until then, a write that it cannot take drops it,
+ *    unless the writer declares it.
  * 3. Queries use it (`queries.ts`).
  * 4. `dropIndex` removes it from the definition, and then deletes its entries (`maintenance.ts`).
  *
@@ -21,13 +22,11 @@
  * Raw writes, imports and partial restores can break the first invariant. `check` detects that, and `rebuild` repairs it.
  * Maintaining indexes in the stores was rejected: it would need a new cluster format, and the same two-phase commits.
  */
-import { bytesToLatin1, isPromise, utf8Encode } from '../../base/index.ts'
+import { bytesToLatin1, utf8Encode } from '../../base/index.ts'
 import {
   type Client,
-  type Codec,
-  clientScopeOf,
   invalidArgument,
-  jsonCodec,
+  keyText,
   mapIterator,
   type ReadOptions,
   type RequestOptions,
@@ -38,23 +37,24 @@ import {
   type Tx,
   type TxView,
   toCallOptions,
-  toKey,
   toList,
   txScopeOf,
-  type View,
+  type WatchEvent,
 } from '../../client/index.ts'
 import { REQUEST_OPTIONS, rejectArguments } from '../coordination.ts'
+import { migrate, putMany } from './bulk.ts'
 import { Catalog } from './definition.ts'
-import { parseRecord } from './layout.ts'
 import { build, check, clear, dropIndex } from './maintenance.ts'
-import { find, list, QUERY_FIELDS, type Query, type Reader, type Source } from './queries.ts'
-import { storedForm, toFound } from './schema-forms.ts'
+import { count, find, list, QUERY_FIELDS, type Reader, type Source, scan, skipsInvalid, sourceOf } from './queries.ts'
+import type { Query } from './query-range.ts'
+import { isUnreadable, Records } from './records.ts'
 import type {
   AnyIndexes,
   CheckResult,
   CollectionOptions,
   CollectionReader,
   CollectionTx,
+  CountQuery,
   IndexDefinitions,
   ListQuery,
   MaintenanceOptions,
@@ -63,14 +63,14 @@ import type {
   RecordTtl,
   RecordWatchOptions,
   RecordWriteOptions,
+  ScanQuery,
   StoredRecord,
   UniqueFields,
   UniqueIndexName,
 } from './types.ts'
-import { type TxSource, toTxSource, type Write, type Written, writeAlone, writeIn } from './writes.ts'
+import { enqueue, type TxSource, toTxSource, type Write, type Written, writeAlone, writeIn } from './writes.ts'
 
 const WRITE_OPTIONS = ['ttl', 'ifHolding', ...REQUEST_OPTIONS]
-const LIST_OPTIONS = [...QUERY_FIELDS, ...REQUEST_OPTIONS]
 
 /** Validates the options of a write, and runs it alone or in a transaction. */
 type Run = (options: RecordTtl, write: Omit<Write, 'ttl' | 'keepsTtl'>) => Promise<Written>
@@ -89,33 +89,25 @@ type Run = (options: RecordTtl, write: Omit<Write, 'ttl' | 'keepsTtl'>) => Promi
  */
 export class Collection<Value = unknown, const Indexes extends AnyIndexes = IndexDefinitions<Value>, Input = Value> {
   readonly #catalog: Catalog
-  readonly #codec: Codec<Value, Input>
-  readonly #hasSchema: boolean
-  readonly #view: View<Value, Input>
+  readonly #records: Records<Value, Input>
 
   /** Sends no request. `client` is a client or a namespace, and `name` must not contain a slash. */
   constructor(client: Client, name: string, options: CollectionOptions<Value, Indexes, Input> = {}) {
-    const scope = typeof client?.txn === 'function' ? clientScopeOf(client) : undefined
-    if (scope === undefined) throw invalidArgument('a collection must have a client or a namespace, not a view')
-    if (typeof name !== 'string' || name === '' || name.includes('/'))
-      throw invalidArgument('the name of a collection must be a string without a slash', 'use db.namespace(prefix)')
     rejectUnknownFields(options, 'a collection', ['schema', 'indexes'])
     const { schema, indexes = {} } = options
-    this.#catalog = new Catalog(client, scope, name, indexes)
-    toKey(this.#catalog.layout.definition)
-    this.#codec = jsonCodec(schema)
-    this.#hasSchema = schema !== undefined
-    this.#view = client.json(schema)
+    this.#catalog = new Catalog(client, name, indexes)
+    this.#records = new Records(this.#catalog.layout, schema)
   }
 
   /** Returns the record, or undefined if it does not exist. */
   async get(id: string, options?: ReadOptions): Promise<Value | undefined> {
-    return await this.#view.get(this.#catalog.layout.record(id), options)
+    const bytes = await this.#catalog.client.get(this.#catalog.layout.record(id), options)
+    return bytes && (await this.#records.decode(id, bytes))
   }
 
   /** Returns up to 1,000 records, in the order of `ids`. */
   async getMany(ids: readonly string[], options?: ReadOptions): Promise<(Value | undefined)[]> {
-    return await this.#view.getMany(this.#keysOf(ids), options)
+    return await this.#decodeAll(ids, (keys) => this.#catalog.client.getMany(keys, options))
   }
 
   /** Returns the record with these values in a unique index, or undefined if there is none. */
@@ -125,7 +117,7 @@ export class Collection<Value = unknown, const Indexes extends AnyIndexes = Inde
     options: ReadOptions = {},
   ): Promise<StoredRecord<Value> | undefined> {
     toCallOptions('get', options)
-    return await find(this.#reader(withOptions(this.#catalog.client, options)), index, fields)
+    return await find(this.#reader(sourceOf(this.#catalog.client, options)), index, fields)
   }
 
   /**
@@ -133,12 +125,24 @@ export class Collection<Value = unknown, const Indexes extends AnyIndexes = Inde
    * does not change meanwhile. In a transaction or a snapshot, the result is exact. `timeout` applies to each request.
    */
   async list(query: ListQuery<Input, Indexes> & ReadOptions = {}, ...extra: never[]): Promise<Page<Value>> {
-    rejectArguments('list', extra)
-    rejectUnknownFields(query, 'list', LIST_OPTIONS)
-    const { signal, timeout, traceparent, consistency } = query
-    const options = { signal, timeout, traceparent, consistency } as ReadOptions
-    toCallOptions('get', options)
-    return await list(this.#reader(withOptions(this.#catalog.client, options)), query as Query)
+    return await list(this.#readerFor('list', query, extra), query as Query)
+  }
+
+  /**
+   * Yields all records that a query selects, or the first `limit`, and reads pages as it goes.
+   * @example
+   * for await (const { id, value } of orders.scan({ index: 'customer', where: { customerId } })) console.log(id, value)
+   */
+  async *scan(
+    query: ScanQuery<Input, Indexes> & ReadOptions = {},
+    ...extra: never[]
+  ): AsyncIterable<StoredRecord<Value>> {
+    yield* scan(this.#readerFor('scan', query, extra), query as Query)
+  }
+
+  /** Returns the number of records that `scan` would yield. Its cost grows with that number, so keep totals with `increment`. */
+  async count(query: CountQuery<Input, Indexes> & ReadOptions = {}, ...extra: never[]): Promise<number> {
+    return await count(this.#readerFor('count', query, extra), query as Query)
   }
 
   /** Adds a record. Rejects with PRECONDITION_FAILED and the `reason` `record-exists` or `unique-violation`. */
@@ -153,9 +157,9 @@ export class Collection<Value = unknown, const Indexes extends AnyIndexes = Inde
 
   /**
    * Atomically replaces a record with the result of `change`, and returns the new record. Returns undefined if it does
-   * not exist. `change` must be synchronous and free of side effects, because it runs again after a conflict. With a
-   * schema, only the fields that it changes are replaced, so those that the schema does not know remain. Rejects with
-   * INVALID_ARGUMENT if the schema would change its own output again.
+   * not exist. `change` must be synchronous and free of side effects, because it runs again after a conflict. Only
+   * what it changes is replaced, so long numbers keep their digits, and fields that the schema does not know remain. Rejects
+   * with INVALID_ARGUMENT if they cannot, or if the schema would change its own output again.
    * @example
    * await orders.update(id, (order) => ({ ...order, status: 'paid' }))
    */
@@ -170,6 +174,40 @@ export class Collection<Value = unknown, const Indexes extends AnyIndexes = Inde
   /** Deletes a record, and returns whether it existed. */
   del(id: string, options: RecordWriteOptions = {}): Promise<boolean> {
     return this.#del(this.#runAlone, id, options)
+  }
+
+  /**
+   * Puts records in order and in batches, and returns their number. Each is atomic, but the whole is not: after an error,
+   * those before the first of `details.ids` are written.
+   * @example
+   * await orders.putMany([['1', first], ['2', second]])
+   */
+  async putMany(
+    records: Iterable<readonly [id: string, value: Input]> | AsyncIterable<readonly [id: string, value: Input]>,
+    options: MaintenanceOptions & RecordTtl = {},
+  ): Promise<number> {
+    rejectUnknownFields(options, 'putMany', ['ttl', 'onProgress', ...REQUEST_OPTIONS])
+    const { ttl, ...rest } = options
+    checkMaintenance('putMany', rest)
+    toCallOptions('put', { ttl } as RequestOptions)
+    return await putMany(this.#catalog, records, this.#records.put, options)
+  }
+
+  /**
+   * Passes each record to `change` as stored JSON, writes the results as `update` does, and returns the number of changed
+   * records. `change` returns undefined to leave a record alone, and must not change its own result again, because an
+   * interrupted migration is simply repeated. Without it, the indexed fields are stored as the schema reads them.
+   * @example
+   * await orders.migrate((stored) => ({ ...stored, currency: stored.currency ?? 'EUR' }))
+   */
+  // biome-ignore lint/suspicious/noExplicitAny: stored records can have the shape of any earlier schema.
+  async migrate<Stored = Record<string, any>>(
+    change?: (stored: Stored, id: string) => unknown,
+    options: MaintenanceOptions = {},
+  ): Promise<number> {
+    if (change !== undefined && typeof change !== 'function')
+      throw invalidArgument('the first argument of migrate must be a function, or undefined')
+    return await migrate(this.#catalog, (id) => this.#records.migrate(id, change), checkMaintenance('migrate', options))
   }
 
   /**
@@ -200,33 +238,51 @@ export class Collection<Value = unknown, const Indexes extends AnyIndexes = Inde
 
   /** Delivers the changes of the records. See `Client.watch`. */
   watch(options: RecordWatchOptions = {}): AsyncIterableIterator<RecordEvent<Value>> {
-    const { layout } = this.#catalog
+    const { client, layout } = this.#catalog
+    const open = (): AsyncIterator<WatchEvent> => {
+      rejectUnknownFields(options, 'watch', ['id', 'from', 'initial', 'previous', 'onInvalid', ...REQUEST_OPTIONS])
+      const { id, onInvalid: _, ...rest } = options
+      skipsInvalid(options)
+      return client.watch({ ...rest, ...(id === undefined ? layout.allRecords : { key: layout.record(id) }) })
+    }
+    /** Returns undefined for a record that is skipped. */
+    const decode = async (id: string, bytes: Uint8Array): Promise<{ readonly value: Value } | undefined> => {
+      try {
+        return { value: await this.#records.decode(id, bytes) }
+      } catch (error) {
+        if (skipsInvalid(options) && isUnreadable(error)) return undefined
+        throw error
+      }
+    }
+    const toEvent = async (event: WatchEvent): Promise<RecordEvent<Value> | undefined> => {
+      if (event.type !== 'put' && event.type !== 'delete') return event
+      const { key, previous, ...rest } = event
+      const id = keyText(key).slice(layout.records.length)
+      const before = previous && (await decode(id, previous))
+      const change = { id, ...(before && { previous: before.value }) }
+      if (rest.type === 'delete') return { ...rest, ...change }
+      const after = await decode(id, rest.value)
+      return after && { ...rest, ...after, ...change }
+    }
     return mapIterator(
-      () => {
-        rejectUnknownFields(options, 'watch', ['id', 'from', 'initial', 'previous', ...REQUEST_OPTIONS])
-        const { id, ...rest } = options
-        return this.#view.watch({ ...rest, ...(id === undefined ? layout.allRecords : { key: layout.record(id) }) })
-      },
-      (event) => {
-        if (!('key' in event)) return event
-        const { key, ...rest } = event
-        return { ...rest, id: key.slice(layout.records.length) }
-      },
+      () => mapIterator(open, toEvent),
+      (event) => event as RecordEvent<Value>,
+      (event) => event === undefined,
     )
   }
 
   /**
-   * Builds the indexes that are not ready, beside any writers. It resumes after an interruption, and several processes
-   * can call it at once. Rejects with PRECONDITION_FAILED if records are duplicates or cannot be indexed; `details.ids`
-   * lists them, and the collection remains usable.
+   * Builds the declared indexes that are not ready, beside any writers. It resumes after an interruption, and several
+   * processes can call it at once. Rejects with PRECONDITION_FAILED if records are duplicates, cannot be indexed, or are not
+   * stored as the schema reads them; `details.ids` lists them, and the collection remains usable.
    */
   async build(options: MaintenanceOptions = {}): Promise<void> {
-    await build(this.#catalog, checkMaintenance('build', options))
+    await build(this.#catalog, this.#records.newJudge(), checkMaintenance('build', options))
   }
 
-  /** Compares the stored indexes with the records. It changes nothing, and can run beside writers. */
+  /** Compares the records with the stored indexes and the schema. It changes nothing, and can run beside writers. */
   async check(options: MaintenanceOptions = {}): Promise<CheckResult> {
-    return await check(this.#catalog, false, checkMaintenance('check', options))
+    return await check(this.#catalog, false, this.#records.newJudge(), checkMaintenance('check', options))
   }
 
   /**
@@ -234,7 +290,7 @@ export class Collection<Value = unknown, const Indexes extends AnyIndexes = Inde
    * `missing` and `extra` entries, but changes no record, so `duplicates` and `invalid` records remain.
    */
   async rebuild(options: MaintenanceOptions = {}): Promise<CheckResult> {
-    return await check(this.#catalog, true, checkMaintenance('rebuild', options))
+    return await check(this.#catalog, true, this.#records.newJudge(), checkMaintenance('rebuild', options))
   }
 
   /** Removes an index from the stored definition, deletes its entries, and returns whether it existed. */
@@ -272,7 +328,9 @@ export class Collection<Value = unknown, const Indexes extends AnyIndexes = Inde
     const run: Run = (options, write) => {
       rejectUnknownFields(options, `${write.kind} in a transaction`, write.kind === 'del' ? [] : ['ttl'])
       const checked = this.#checked(options, write)
-      return inTurn(() => writeIn(this.#catalog, source, checked))
+      const written = inTurn(() => writeIn(this.#catalog, source, checked))
+      enqueue(this.#catalog, source, checked)
+      return written
     }
     return {
       ...this.#reading(source.tx, inTurn),
@@ -287,53 +345,55 @@ export class Collection<Value = unknown, const Indexes extends AnyIndexes = Inde
     const reader = this.#reader(source)
     const getMany = async (ids: readonly string[], ...extra: unknown[]): Promise<(Value | undefined)[]> => {
       rejectArguments('a read in a transaction or snapshot', extra)
-      const keys = this.#keysOf(ids)
-      const stored = await inTurn(() => source.getMany(keys))
-      return await Promise.all(stored.map(async (bytes, i) => bytes && this.#codec.decode(bytes, String(keys[i]))))
+      return await this.#decodeAll(ids, (keys) => inTurn(() => source.getMany(keys)))
     }
     return {
       get: async (id, ...extra: unknown[]) => (await getMany([id], ...extra))[0],
       getMany,
       find: (index, fields) => inTurn(() => find(reader, index, fields)),
       list: async (query = {}) => {
-        rejectUnknownFields(query, 'a list in a transaction or snapshot', QUERY_FIELDS)
+        rejectUnknownFields(query, 'a list in a transaction or snapshot', QUERY_FIELDS.list)
         return await inTurn(() => list(reader, query as Query))
+      },
+      count: async (query = {}) => {
+        rejectUnknownFields(query, 'a count in a transaction or snapshot', QUERY_FIELDS.count)
+        return await inTurn(() => count(reader, query as Query))
+      },
+      async *scan(query = {}) {
+        rejectUnknownFields(query, 'a scan in a transaction or snapshot', QUERY_FIELDS.scan)
+        // The body of the caller's loop needs turns too.
+        const records = scan(reader, query as Query)[Symbol.asyncIterator]()
+        for (let step = await inTurn(() => records.next()); !step.done; step = await inTurn(() => records.next()))
+          yield step.value
       },
     }
   }
 
   #reader(source: Source): Reader<Value> {
-    const isTransaction = txScopeOf(source) !== undefined
-    return { catalog: this.#catalog, source, codec: this.#codec, hasSchema: this.#hasSchema, isTransaction }
+    const { decode, hasSchema } = this.#records
+    return { catalog: this.#catalog, source, decode, hasSchema }
   }
 
-  /** Encodes the value at once, because the caller may go on to change it. */
+  #readerFor(call: keyof typeof QUERY_FIELDS, query: ReadOptions, extra: readonly unknown[]): Reader<Value> {
+    rejectArguments(call, extra)
+    rejectUnknownFields(query, call, [...QUERY_FIELDS[call], ...REQUEST_OPTIONS])
+    return this.#reader(sourceOf(this.#catalog.client, query))
+  }
+
+  async #decodeAll(ids: readonly string[], getMany: Source['getMany']): Promise<(Value | undefined)[]> {
+    const list = [...toList(ids, 'ids', Number.POSITIVE_INFINITY)]
+    const stored = await getMany(list.map((id) => this.#catalog.layout.record(id)))
+    return await Promise.all(stored.map(async (bytes, i) => bytes && this.#records.decode(String(list[i]), bytes)))
+  }
+
   async #put(run: Run, kind: 'create' | 'put', id: string, value: Input, options: RecordTtl): Promise<void> {
-    const text = this.#codec.encode(value)
-    // The write can fail before it awaits the verdict of an asynchronous schema.
-    if (isPromise(text)) text.catch(() => {})
-    const next: Write['next'] = async (_, indexes) =>
-      this.#hasSchema ? await storedForm(this.#codec, await text, indexes) : await text
-    await run(options, { kind, id, next })
+    await run(options, { kind, id, next: this.#records.put(value).next })
   }
 
   async #update(run: Run, id: string, change: (old: Value) => Input, options: RecordTtl): Promise<Value | undefined> {
     if (typeof change !== 'function') throw invalidArgument('the second argument of update must be a function')
-    const key = this.#catalog.layout.record(id)
-    const next: Write['next'] = async (old, indexes) => {
-      const output = await this.#codec.decode(old as Uint8Array, key)
-      const found = this.#hasSchema ? await toFound(this.#codec, parseRecord(old), output) : undefined
-      const value = change(output)
-      if (isPromise(value)) {
-        // The error below replaces its result.
-        value.then(undefined, () => {})
-        throw invalidArgument('the function of update must be synchronous', 'to read other data, use db.transact')
-      }
-      const text = await this.#codec.encode(value)
-      return found === undefined ? text : await storedForm(this.#codec, text, indexes, found)
-    }
-    const { text } = await run(options, { kind: 'update', id, next })
-    return text === undefined ? undefined : await this.#codec.decode(utf8Encode(text), key)
+    const { text } = await run(options, { kind: 'update', id, next: this.#records.update(id, change) })
+    return text === undefined ? undefined : await this.#records.decode(id, utf8Encode(text))
   }
 
   async #del(run: Run, id: string, options: object): Promise<boolean> {
@@ -345,14 +405,6 @@ export class Collection<Value = unknown, const Indexes extends AnyIndexes = Inde
     this.#catalog.layout.record(write.id)
     return { ...write, ttl: options.ttl, keepsTtl: write.kind === 'update' && options.ttl === undefined }
   }
-
-  #keysOf(ids: readonly string[]): string[] {
-    return toList(ids, 'ids', Number.POSITIVE_INFINITY).map((id) => this.#catalog.layout.record(id))
-  }
-}
-
-function withOptions(client: Client, options: ReadOptions): Source {
-  return { getMany: (keys) => client.getMany(keys, options), scan: (range) => client.scan({ ...options, ...range }) }
 }
 
 function checkMaintenance(call: string, options: MaintenanceOptions): MaintenanceOptions {

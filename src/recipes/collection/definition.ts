@@ -4,16 +4,18 @@
  *
  * | Field of the JSON document | Meaning                                                                     |
  * |----------------------------|-----------------------------------------------------------------------------|
- * | `format`                   | 1                                                                           |
- * | `indexes`                  | `name`, `fields`, `unique`, `generation` and `ready` of each index          |
+ * | `format`                   | 2 if an index has `multiEntry`, `ignoreCase` or `defaults`, and otherwise 1 |
+ * | `indexes`                  | `name`, `fields`, `unique`, those options, `generation` and `ready` of each |
  * | `dropped`                  | Names of dropped indexes. A declaration adds these again only in `build`    |
  *
  * Within a generation, an index changes only from building to ready, and is then dropped for good.
  */
-import { Cancellation, compareBytes, sleep } from '../../base/index.ts'
+import { bytesToLatin1, Cancellation, compareBytes, sleep } from '../../base/index.ts'
 import {
   type Client,
   type ClientScope,
+  clientScopeOf,
+  type EntryOf,
   invalid,
   invalidArgument,
   type RequestOptions,
@@ -22,11 +24,13 @@ import {
   type TxnOptions,
   type TxnRequest,
   throwIfAborted,
+  toKey,
 } from '../../client/index.ts'
 import { clusterReplaced, FlotillaError } from '../../protocol/error-api/index.ts'
-import { type Index, Layout, parseRecord } from './layout.ts'
+import { type Index, Layout, type Scalar } from './layout.ts'
+import { isJsonObject, mapFields, own, parseRecord } from './record-json.ts'
 
-const FORMAT = 1
+const FORMAT_MAX = 2
 /** A write can touch two entries per index, and must fit in the 64 shards of a transaction. */
 const INDEXES_MAX = 30
 const FIELDS_MAX = 16
@@ -38,7 +42,10 @@ export interface Definition {
   readonly dropped: readonly string[]
 }
 
-export type Declaration = Pick<Index, 'name' | 'fields' | 'unique'>
+export type Declaration = Omit<Index, 'generation' | 'ready'>
+
+/** A key that exists, with its revision and TTL. */
+export type Stored = Omit<EntryOf, 'key'>
 
 /** A definition with the revision on which writes depend, which is 0 if none is stored. */
 export interface Version {
@@ -59,14 +66,44 @@ export class Catalog {
   #bytes: Uint8Array | undefined
   #latest = UNDEFINED
   #forWrites: Version | undefined
+  #binding: { readonly definition: Definition; readonly indexes: readonly Index[] } | undefined
   /** Aborts when the current call of `forWrites` has reloaded the definition, or has failed. */
   #reloaded: Cancellation | undefined
 
-  constructor(client: Client, scope: ClientScope, name: string, indexes: object) {
+  constructor(client: Client, name: string, indexes: object) {
+    const scope = typeof client?.txn === 'function' ? clientScopeOf(client) : undefined
+    if (scope === undefined) throw invalidArgument('a collection must have a client or a namespace, not a view')
+    if (typeof name !== 'string' || name === '' || name.includes('/'))
+      throw invalidArgument('the name of a collection must be a string without a slash', 'use db.namespace(prefix)')
     this.client = client
     this.scope = scope
     this.layout = new Layout(name, scope.namespace.length)
     this.declared = toDeclarations(indexes)
+    toKey(this.layout.definition)
+  }
+
+  /** Reads up to 1,000 records with their revisions and TTLs, in one request. */
+  async readRecords(ids: readonly string[], request: RequestOptions): Promise<(Stored | undefined)[]> {
+    const prefix = bytesToLatin1(this.scope.namespace)
+    const keys = ids.map((id) => prefix + toKey(this.layout.records + id))
+    return keys.length === 0 ? [] : await this.scope.getEntries(keys, request)
+  }
+
+  /** Whether a write can start without reading or storing the definition. */
+  get isRegistered(): boolean {
+    return this.#forWrites !== undefined && this.isInClusterOf(this.#forWrites)
+  }
+
+  /** Whether the index can reject the writes of this process. One that is neither ready nor declared must not. */
+  isBinding({ name, ready }: Index): boolean {
+    return ready || this.declarationOf(name) !== undefined
+  }
+
+  /** Equal definitions yield the same array. */
+  bindingOf(definition: Definition): readonly Index[] {
+    if (this.#binding?.definition !== definition)
+      this.#binding = { definition, indexes: definition.indexes.filter((index) => this.isBinding(index)) }
+    return this.#binding.indexes
   }
 
   /** The definition that was read last. It only predicts the keys to read. */
@@ -130,10 +167,10 @@ export class Catalog {
   }
 
   /** Adds the declared indexes to the stored definition. They are ready at once only if there are no records. */
-  async register(request: () => RequestOptions, addsDropped = false): Promise<Version> {
+  async register(request: () => RequestOptions, isExplicit = false): Promise<Version> {
     const { client, layout } = this
     this.#forWrites = await this.#change(request, async (definition) => {
-      const missing = this.#missing(definition, addsDropped)
+      const missing = this.#missing(definition, isExplicit)
       if (missing.length === 0 && definition !== UNDEFINED) return undefined
       if (definition.indexes.length + missing.length > INDEXES_MAX) throw tooManyIndexes()
       let ready = true
@@ -160,11 +197,9 @@ export class Catalog {
   /** Calls `onFound` if the index exists, before a write whose reply may be lost. */
   async drop(name: string, request: () => RequestOptions, onFound: () => void): Promise<void> {
     await this.#change(request, (definition) => {
-      const index = definition.indexes.find((each) => each.name === name)
-      if (index === undefined) return undefined
+      if (!definition.indexes.some((each) => each.name === name)) return undefined
       onFound()
-      const indexes = definition.indexes.filter((each) => each !== index)
-      return { next: { indexes, dropped: [...definition.dropped, name].slice(-DROPPED_MAX) } }
+      return { next: withoutIndexes(definition, [name]) }
     })
   }
 
@@ -177,7 +212,7 @@ export class Catalog {
       const version = await this.load(request())
       const change = await edit(version.definition)
       if (change === undefined) return version
-      const value = JSON.stringify({ format: FORMAT, ...change.next })
+      const value = definitionText(change.next)
       await this.commit(version, change.if ?? [], [{ op: 'put', key: this.layout.definition, value }], request())
     }
   }
@@ -232,10 +267,15 @@ export class Catalog {
     )
   }
 
-  #missing({ indexes, dropped }: Definition, addsDropped: boolean): Declaration[] {
+  /** A write neither revives a dropped index, nor raises the format of a stored definition. */
+  #missing(definition: Definition, isExplicit: boolean): Declaration[] {
+    const { indexes, dropped } = definition
     for (const index of indexes) this.checkDeclaration(index)
+    const formatMax = definition === UNDEFINED ? FORMAT_MAX : formatOf(indexes)
     return this.declared.filter(
-      ({ name }) => !indexes.some((each) => each.name === name) && (addsDropped || !dropped.includes(name)),
+      (declared) =>
+        !indexes.some(({ name }) => name === declared.name) &&
+        (isExplicit || (!dropped.includes(declared.name) && formatOf([declared]) <= formatMax)),
     )
   }
 
@@ -260,21 +300,52 @@ export function currentOf({ indexes }: Definition, { name, generation }: Index):
   return indexes.find((each) => each.name === name && each.generation === generation)
 }
 
+export function withoutIndexes({ indexes, dropped }: Definition, names: readonly string[]): Definition {
+  return {
+    indexes: indexes.filter(({ name }) => !names.includes(name)),
+    dropped: [...dropped, ...names].slice(-DROPPED_MAX),
+  }
+}
+
+export function definitionText(definition: Definition): string {
+  return JSON.stringify({ format: formatOf(definition.indexes), ...definition })
+}
+
+function formatOf(indexes: readonly Declaration[]): number {
+  return indexes.some(({ multiEntry, ignoreCase, defaults }) => multiEntry || ignoreCase || defaults) ? 2 : 1
+}
+
 /** Throws INVALID_VALUE unless the bytes are a definition that this release can maintain. */
 export function parseDefinition(bytes: Uint8Array, collection: string): Definition {
   const { format, indexes, dropped } = (parseRecord(bytes) ?? {}) as Record<string, unknown>
-  if (format === FORMAT && Array.isArray(indexes) && indexes.every(isIndex) && isStrings(dropped))
+  if ((format === 1 || format === FORMAT_MAX) && Array.isArray(indexes) && indexes.every(isIndex) && isStrings(dropped))
     return { indexes, dropped }
   const subject = `the definition of the collection ${collection}`
-  if (typeof format === 'number' && format > FORMAT)
+  if (typeof format === 'number' && format > FORMAT_MAX)
     throw invalid('INVALID_VALUE', `${subject} has format ${format}, which requires a newer release of the client`)
   throw invalid('INVALID_VALUE', `${subject} is malformed`, 'delete its key, and call build() and rebuild()')
 }
 
 function isIndex(value: unknown): value is Index {
-  const { name, fields, unique, generation, ready } = (value ?? {}) as Record<string, unknown>
+  const {
+    name,
+    fields,
+    unique,
+    multiEntry = true,
+    ignoreCase = true,
+    defaults = {},
+    generation,
+    ready,
+  } = (value ?? {}) as Record<string, unknown>
+  if (multiEntry !== true || ignoreCase !== true || !isDefaults(defaults)) return false
   const isNamed = [name, generation].every((each) => typeof each === 'string' && INDEX_NAME.test(each))
   return isNamed && isStrings(fields) && fields.length > 0 && typeof unique === 'boolean' && typeof ready === 'boolean'
+}
+
+function isDefaults(value: unknown): value is Record<string, Scalar> {
+  const isScalar = (each: unknown): boolean =>
+    typeof each === 'string' || typeof each === 'boolean' || Number.isFinite(each)
+  return isJsonObject(value) && Object.values(value).every(isScalar)
 }
 
 function isStrings(value: unknown): value is string[] {
@@ -289,13 +360,32 @@ function toDeclarations(indexes: object): Declaration[] {
   return entries.map(([name, options]) => {
     checkIndexName(name)
     if (Array.isArray(options)) throw invalidArgument(`the index ${name} must be an object, such as { fields: [...] }`)
-    rejectUnknownFields(options, `the index ${name}`, ['fields', 'unique'])
-    const { fields, unique = false } = options as Record<string, unknown>
-    if (typeof unique !== 'boolean') throw invalidArgument(`unique of the index ${name} must be true or false`)
+    rejectUnknownFields(options, `the index ${name}`, ['fields', 'unique', 'multiEntry', 'ignoreCase', 'defaults'])
+    const {
+      fields,
+      unique = false,
+      multiEntry = false,
+      ignoreCase = false,
+      defaults = {},
+    } = options as Record<string, unknown>
+    for (const [flag, value] of Object.entries({ unique, multiEntry, ignoreCase }))
+      if (typeof value !== 'boolean') throw invalidArgument(`${flag} of the index ${name} must be true or false`)
     const isList = isStrings(fields) && fields.length > 0 && fields.length <= FIELDS_MAX
-    if (isList && new Set(fields).size === fields.length && !fields.some((path) => path.split('.').includes('')))
-      return { name, fields: [...fields], unique }
-    throw invalidArgument(`fields of the index ${name} must be an array of 1 to ${FIELDS_MAX} distinct dotted paths`)
+    if (!isList || new Set(fields).size < fields.length || fields.some((path) => path.split('.').includes('')))
+      throw invalidArgument(`fields of the index ${name} must be an array of 1 to ${FIELDS_MAX} distinct dotted paths`)
+    if (!isDefaults(defaults) || Object.keys(defaults).some((field) => !fields.includes(field)))
+      throw invalidArgument(
+        `defaults of the index ${name} must give some of its fields a string, a number or a boolean`,
+      )
+    const defaulted = fields.filter((field) => Object.hasOwn(defaults, field))
+    return {
+      name,
+      fields: [...fields],
+      unique: unique === true,
+      ...(multiEntry === true && { multiEntry }),
+      ...(ignoreCase === true && { ignoreCase }),
+      ...(defaulted.length > 0 && { defaults: mapFields(defaulted, (field) => defaults[field]) as typeof defaults }),
+    }
   })
 }
 
@@ -309,9 +399,13 @@ function tooManyIndexes(): FlotillaError {
 }
 
 export function isSameIndex(a: Declaration, b: Declaration): boolean {
-  return a.unique === b.unique && a.fields.length === b.fields.length && a.fields.every((it, i) => it === b.fields[i])
+  if (a.unique !== b.unique || a.multiEntry !== b.multiEntry || a.ignoreCase !== b.ignoreCase) return false
+  const isSameField = (field: string, i: number): boolean =>
+    field === b.fields[i] && own(a.defaults, field) === own(b.defaults, field)
+  return a.fields.length === b.fields.length && a.fields.every(isSameField)
 }
 
-function describe({ fields, unique }: Declaration): string {
-  return `${unique ? 'unique ' : ''}(${fields.join(', ')})`
+function describe({ fields, unique, multiEntry, ignoreCase, defaults }: Declaration): string {
+  const flags = Object.entries({ unique, multiEntry, ignoreCase }).map(([flag, isSet]) => (isSet ? `${flag} ` : ''))
+  return `${flags.join('')}(${fields.join(', ')})${defaults ? ` with the defaults ${JSON.stringify(defaults)}` : ''}`
 }

@@ -2,4 +2,5 @@
 export { Collection } from './collection.ts'
 export { parseDefinition } from './definition.ts'
 export { DEFINITION, type Index, RECORDS, RESERVED } from './layout.ts'
+export { TextCollection, type TextWriteOptions } from './text-collection.ts'
 export type { CheckResult, Progress } from './types.ts'

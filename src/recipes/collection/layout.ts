@@ -15,6 +15,8 @@
 import { LIMITS, utf8Decode, utf8Encode } from '../../base/index.ts'
 import { invalid, invalidArgument } from '../../client/index.ts'
 import type { FlotillaError } from '../../protocol/error-api/index.ts'
+import { foldCase } from './case-folding.ts'
+import { fieldOf, isJsonObject, own } from './record-json.ts'
 
 export const RECORDS = '/id/'
 export const RESERVED = '/_ix/'
@@ -23,19 +25,26 @@ export const DEFINITION = '/_ix/definition'
 /** Records and entries expire separately, so an entry outlives its record by this much. */
 export const ENTRY_GRACE_SECONDS = 60
 
+/** The entries of one record in all indexes. With the record and the definition, they fit in the shards of a transaction. */
+export const ENTRIES_MAX = 60
+
 export type Scalar = boolean | number | string
 
 export interface Index {
   readonly name: string
   readonly fields: readonly string[]
   readonly unique: boolean
+  /** These three are present only if they are set, and need format 2. */
+  readonly multiEntry?: true
+  readonly ignoreCase?: true
+  readonly defaults?: Readonly<Record<string, Scalar>>
   /** Distinguishes the entries from those of any earlier index with this name. */
   readonly generation: string
   readonly ready: boolean
 }
 
-/** The key of a record's entry, the reason why it cannot have one, or undefined if the record is not in the index. */
-export type Entry = string | FlotillaError | undefined
+/** The keys of a record's entries in one index, or the reason why it cannot have them. */
+export type Entries = string[] | FlotillaError
 
 /** All keys are relative to the namespace of the collection's client. */
 export class Layout {
@@ -72,6 +81,11 @@ export class Layout {
     return utf8Decode(recordKey)?.slice(this.records.length)
   }
 
+  /** Replaces the bytes that are not UTF-8. */
+  shownIdOf(recordKey: Uint8Array): string {
+    return new TextDecoder().decode(recordKey).slice(this.records.length)
+  }
+
   /** Returns undefined if the value of an entry cannot be the id of a record. */
   idIn(entryValue: Uint8Array): string | undefined {
     const id = utf8Decode(entryValue)
@@ -86,24 +100,63 @@ export class Layout {
     return `${this.builds}${name}/${generation}`
   }
 
-  /** `record` is parsed JSON, or undefined if there is none. */
-  entry(index: Index, id: string, record: unknown): Entry {
-    let key = this.prefixOf(index)
-    let isComplete = true
-    for (const field of index.fields) {
-      const value = fieldOf(record, field)
-      if (value === undefined || value === null) isComplete = false
-      else if (typeof value !== 'object') key += encodeField(value as Scalar)
-      else {
-        const found = Array.isArray(value) ? 'is or lies in an array' : 'is an object'
-        return invalidArgument(
-          `the field ${field} of the index ${index.name} must be a string, a number, a boolean or null, but ${found}`,
-        )
+  /** The keys of a record's entries. `record` is parsed JSON, or undefined if there is none. */
+  keysOf(index: Index, id: string, record: unknown): string[] {
+    const entries = this.#entriesOf(index, id, record, ENTRIES_MAX)
+    return Array.isArray(entries) ? entries : []
+  }
+
+  /** The entries in each of the indexes, for a record from `parseExact`. Ready indexes use `ENTRIES_MAX` first. */
+  entriesOf(indexes: readonly Index[], id: string, record: unknown): Entries[] {
+    const all = indexes.map((): Entries => [])
+    let left = ENTRIES_MAX
+    for (const ready of [true, false])
+      for (const [i, index] of indexes.entries()) {
+        if (index.ready !== ready) continue
+        const entries = this.#entriesOf(index, id, record, left)
+        if (Array.isArray(entries)) left -= entries.length
+        all[i] = entries
       }
+    return all
+  }
+
+  #entriesOf(index: Index, id: string, record: unknown, entriesMax: number): Entries {
+    if (record === undefined) return []
+    if (!isJsonObject(record))
+      return invalidArgument(
+        'a record of a collection with indexes must be an object',
+        'pass the object, not its JSON text',
+      )
+    let keys = [this.prefixOf(index)]
+    let hasArray = false
+    for (const field of index.fields) {
+      const found = fieldOf(record, field)
+      const isArray: boolean =
+        Array.isArray(found) && index.multiEntry === true && !hasArray && !liesInArray(record, field)
+      hasArray ||= isArray
+      if (found === undefined && hasDottedName(record, field))
+        return unindexable(index, field, 'is a path through nested objects, but the record has a name with a dot')
+      const values = isArray ? (found as unknown[]) : [found === undefined ? own(index.defaults, field) : found]
+      const parts: string[] = []
+      for (const value of values) {
+        const scalar = JSON.isRawJSON(value) ? exactNumber(value.rawJSON) : value
+        if (scalar === undefined || scalar === null) continue
+        if (typeof scalar === 'object') return unindexable(index, field, problemOf(index, value))
+        parts.push(encodeField(scalar as Scalar, index))
+      }
+      keys = isArray
+        ? [...new Set(parts)].flatMap((part) => keys.map((key) => key + part))
+        : parts[0] === undefined
+          ? []
+          : keys.map((key) => key + parts[0])
     }
-    if (!isComplete) return undefined
-    if (!index.unique) key += escaped(id)
-    if (this.fits(key)) return key
+    if (keys.length > entriesMax)
+      return invalidArgument(
+        `a record must have at most ${ENTRIES_MAX} entries in all indexes, but has more with the index ${index.name}`,
+        'store the elements of a long array as records of another collection',
+      )
+    if (!index.unique) keys = keys.map((key) => key + escaped(id))
+    if (keys.every((key) => this.fits(key))) return keys
     const message = `an entry of the index ${index.name} must have at most ${LIMITS.keyBytesMax} bytes`
     return invalid('KEY_TOO_LARGE', message, 'index a prefix or a hash of a long field, or use a shorter id')
   }
@@ -114,34 +167,35 @@ export class Layout {
   }
 }
 
-/** Parses a stored record. Returns undefined if it is absent or not JSON, and is therefore in no index. */
-export function parseRecord(bytes: Uint8Array | undefined): unknown {
-  const text = bytes && utf8Decode(bytes)
-  try {
-    return text === undefined ? undefined : JSON.parse(text.startsWith('\ufeff') ? text.slice(1) : text)
-  } catch {
-    return undefined
-  }
+/** Returns the literal itself if it is an integer that a double cannot tell from its neighbours. */
+function exactNumber(source: string): unknown {
+  return /^-?\d{16,}$/.test(source) ? JSON.rawJSON(source) : Number(source)
 }
 
-/** Follows a dotted path. An array on the way is returned, because an index cannot descend into one. */
-export function fieldOf(record: unknown, path: string): unknown {
-  if (!path.includes('.')) return propertyOf(record, path)
-  let value = record
-  for (const name of path.split('.')) {
-    value = propertyOf(value, name)
-    if (Array.isArray(value)) break
-  }
-  return value
+function liesInArray(record: unknown, field: string): boolean {
+  return field.includes('.') && Array.isArray(fieldOf(record, field.slice(0, field.lastIndexOf('.'))))
 }
 
-function propertyOf(value: unknown, name: string): unknown {
-  const isObject = typeof value === 'object' && value !== null && !Array.isArray(value)
-  return isObject && Object.hasOwn(value, name) ? (value as Record<string, unknown>)[name] : undefined
+/** Whether the rest of the path is a single name at some level, as in an update for MongoDB. */
+function hasDottedName(record: unknown, field: string): boolean {
+  const dot = field.indexOf('.')
+  if (dot < 0 || !isJsonObject(record)) return false
+  return Object.hasOwn(record, field) || hasDottedName(own(record, field.slice(0, dot)), field.slice(dot + 1))
 }
 
-export function encodeField(value: Scalar): string {
-  if (typeof value === 'string') return `s${escaped(value)}!`
+function problemOf({ multiEntry }: Index, value: unknown): string {
+  if (JSON.isRawJSON(value)) return 'has an integer with more digits than an index can hold; store it as a string'
+  const expected = 'must be a string, a number, a boolean or null'
+  if (multiEntry) return `${expected}; one field of a record can be an array of those`
+  return `${expected}, but ${Array.isArray(value) ? 'is or lies in an array; see multiEntry' : 'is an object'}`
+}
+
+function unindexable({ name }: Index, field: string, problem: string): FlotillaError {
+  return invalidArgument(`the field ${field} of the index ${name} ${problem}`)
+}
+
+export function encodeField(value: Scalar, { ignoreCase }: Pick<Index, 'ignoreCase'>): string {
+  if (typeof value === 'string') return `s${escaped(ignoreCase ? foldCase(value) : value)}!`
   if (typeof value === 'boolean') return value ? 'b1!' : 'b0!'
   // The bits of an IEEE 754 double sort by value once the sign bit is flipped, or every bit of a negative number.
   BITS.setFloat64(0, value === 0 ? 0 : value)

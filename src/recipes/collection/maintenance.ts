@@ -2,41 +2,57 @@
 import { LIMITS, present, utf8Decode } from '../../base/index.ts'
 import { type BatchOperation, type EntryOf, invalidArgument, type RequestOptions } from '../../client/index.ts'
 import { buildIndex, RecordPass } from './backfill.ts'
-import { type Batch, readRecords, retrying, walk } from './batches.ts'
-import { type Catalog, checkIndexName, currentOf } from './definition.ts'
-import { ENTRY_GRACE_SECONDS, entryTtl, type Index, parseRecord } from './layout.ts'
+import { type Batch, meanBytes, readRecords, retrying, walk } from './batches.ts'
+import { type Catalog, checkIndexName, currentOf, type Definition } from './definition.ts'
+import { ENTRY_GRACE_SECONDS, entryTtl, type Index } from './layout.ts'
+import { parseRecord } from './record-json.ts'
+import type { Judge } from './records.ts'
 import type { CheckResult, MaintenanceOptions, Progress } from './types.ts'
 import { entryChanges, readKeys, writeAlone } from './writes.ts'
 
 /** An entry's TTL counts from its commit, which can follow the read of the record's TTL by a transaction's timeout. */
 const EXPIRING_SECONDS = ENTRY_GRACE_SECONDS + LIMITS.requestTimeoutMsMax / 1000
 
-export async function build(catalog: Catalog, { onProgress, ...options }: MaintenanceOptions): Promise<void> {
+export async function build(
+  catalog: Catalog,
+  judge: Judge | undefined,
+  { onProgress, ...options }: MaintenanceOptions,
+): Promise<void> {
   const since = await retrying(catalog, options, (request) => catalog.register(request, true))
-  const unbuilt = since.definition.indexes.filter(({ ready }) => !ready)
+  const unbuilt = since.definition.indexes.filter(({ name, ready }) => !ready && catalog.declarationOf(name))
   if (unbuilt.length === 0) return
   const report = await reporter(catalog, catalog.layout.records, onProgress, options)
   let failure: Error | undefined
   // An index that cannot be built does not hold up the others.
   for (const index of unbuilt) {
-    const error = await buildIndex(catalog, index, since, report, options)
+    await deleteOldEntries(catalog, index.name, options)
+    const error = await buildIndex(catalog, index, since, judge, report, options)
     failure ??= error
   }
   if (failure !== undefined) throw failure
   const current = (await retrying(catalog, options, (request) => catalog.load(request()))).definition
-  const dropped = unbuilt.find((index) => currentOf(current, index) === undefined && catalog.declarationOf(index.name))
-  if (dropped !== undefined) throw invalidArgument(`the index ${dropped.name} was dropped while it was being built`)
+  const dropped = unbuilt.find((index) => currentOf(current, index) === undefined)
+  if (dropped !== undefined)
+    throw invalidArgument(
+      `the index ${dropped.name} was dropped while it was being built`,
+      'dropIndex does that, and so does a write that it cannot index from code that does not declare it; build() again names that record',
+    )
 }
 
 /** Compares the records with the entries, and then the entries with the records. */
-export async function check(catalog: Catalog, repairs: boolean, all: MaintenanceOptions): Promise<CheckResult> {
+export async function check(
+  catalog: Catalog,
+  repairs: boolean,
+  judge: Judge | undefined,
+  all: MaintenanceOptions,
+): Promise<CheckResult> {
   const { onProgress, ...options } = all
   const { layout } = catalog
   const since = await retrying(catalog, options, (request) =>
     repairs && catalog.declared.length > 0 ? catalog.register(request) : catalog.load(request()),
   )
   const { definition } = since
-  const pass = new RecordPass(catalog, repairs, definition.indexes)
+  const pass = new RecordPass(catalog, repairs, definition.indexes, judge)
   const counts = { records: 0, entries: 0 }
   const counter = async (phase: Progress['phase']): Promise<(items: readonly EntryOf[]) => void> => {
     const report = await reporter(catalog, layout[phase], onProgress, options)
@@ -45,11 +61,22 @@ export async function check(catalog: Catalog, repairs: boolean, all: Maintenance
       report({ phase, done: counts[phase] })
     }
   }
-  const records = { since, range: layout.allRecords, keysMax: pass.keysMax, step: (batch: Batch) => pass.step(batch) }
-  await walk(catalog, { ...records, onDone: await counter('records') }, options)
+  const countRecords = await counter('records')
+  let recordBytes = 0
+  const onDone = (items: readonly EntryOf[]): void => {
+    recordBytes += meanBytes(items) * items.length
+    countRecords(items)
+  }
+  const { keysMax, weigh } = pass
+  await walk(
+    catalog,
+    { since, range: layout.allRecords, keysMax, weigh, step: (batch) => pass.step(batch), onDone },
+    options,
+  )
+  recordBytes /= Math.max(1, counts.records)
   const found = { missing: pass.missing, extra: 0 }
   const step = async (batch: Batch): Promise<'done'> => {
-    for (const fault of await compareEntries(catalog, batch, repairs)) found[fault]++
+    for (const fault of await compareEntries(catalog, batch, recordBytes, repairs)) found[fault]++
     return 'done'
   }
   const entries = { since, range: { prefix: layout.entries }, step }
@@ -80,8 +107,10 @@ interface Suspect {
  * changes its TTL, also writes that entry. An entry whose revision is unchanged since before the record was read is thus
  * really wrong, however often the record changes, and its repair needs no transaction.
  */
-async function compareEntries(catalog: Catalog, batch: Batch, repairs: boolean): Promise<Fault[]> {
-  const suspects = (await findSuspects(catalog, batch)).filter(({ fault }) => repairs || fault !== undefined)
+async function compareEntries(catalog: Catalog, batch: Batch, recordBytes: number, repairs: boolean): Promise<Fault[]> {
+  const suspects = (await findSuspects(catalog, batch, recordBytes)).filter(
+    ({ fault }) => repairs || fault !== undefined,
+  )
   if (suspects.length === 0) return []
   const operations = suspects.map(({ item, repair }) => (repairs ? repair : ({ op: 'get', key: item.key } as const)))
   const results = await retrying(catalog, batch.options, (request) => {
@@ -95,7 +124,11 @@ async function compareEntries(catalog: Catalog, batch: Batch, repairs: boolean):
   })
 }
 
-async function findSuspects(catalog: Catalog, { items, version, options }: Batch): Promise<Suspect[]> {
+async function findSuspects(
+  catalog: Catalog,
+  { items, version, options }: Batch,
+  recordBytes: number,
+): Promise<Suspect[]> {
   const { layout } = catalog
   const suspects: Suspect[] = []
   const unconfirmed = new Set(items)
@@ -106,11 +139,11 @@ async function findSuspects(catalog: Catalog, { items, version, options }: Batch
     const index = version.definition.indexes.find((each) => key.startsWith(layout.prefixOf(each)))
     if (id !== undefined && index !== undefined) byId.set(id, [...(byId.get(id) ?? []), { item, key, index }])
   }
-  for await (const [id, stored] of readRecords(catalog, [...byId.keys()], options)) {
+  for await (const [id, stored] of readRecords(catalog, [...byId.keys()], recordBytes, options)) {
     const record = parseRecord(stored?.value)
     const lifetime = entryTtl(stored?.expiresIn)
     for (const { item, key, index } of byId.get(id) ?? []) {
-      if (layout.entry(index, id, record) !== key) continue
+      if (!layout.keysOf(index, id, record).includes(key)) continue
       unconfirmed.delete(item)
       const seconds = item.expiresIn ?? Number.POSITIVE_INFINITY
       const wanted = lifetime.ttl ?? Number.POSITIVE_INFINITY
@@ -136,6 +169,16 @@ export async function dropIndex(catalog: Catalog, name: string, options: Request
     existed = true
   }
   await retrying(catalog, options, (request) => catalog.drop(name, request, onFound))
+  await deleteOldEntries(catalog, name, options)
+  await retrying(catalog, options, (request) =>
+    client.deleteRange({ ...request(), prefix: `${layout.builds}${name}/` }),
+  )
+  return existed
+}
+
+/** Deletes the entries of the dropped indexes with this name. */
+async function deleteOldEntries(catalog: Catalog, name: string, options: RequestOptions): Promise<void> {
+  const { client, layout } = catalog
   const prefix = `${layout.entries}${name}/`
   for (let start: string | undefined = prefix; start !== undefined;) {
     const range = { prefix, start }
@@ -152,10 +195,6 @@ export async function dropIndex(catalog: Catalog, name: string, options: Request
       return `${generation.slice(0, -1)}0`
     })
   }
-  await retrying(catalog, options, (request) =>
-    client.deleteRange({ ...request(), prefix: `${layout.builds}${name}/` }),
-  )
-  return existed
 }
 
 export async function clear(catalog: Catalog, options: RequestOptions): Promise<number> {
@@ -176,7 +215,7 @@ export async function clear(catalog: Catalog, options: RequestOptions): Promise<
     for (const { key, value } of items) {
       const id = layout.idOf(key)
       if (id === undefined) continue
-      const { deletes, releases } = entryChanges(layout, indexes, id, value, undefined)
+      const { deletes, releases } = entryChanges(catalog, indexes, id, value, undefined)
       keys.push(...deletes)
       for (const entry of releases) released.set(entry, [...(released.get(entry) ?? []), id])
     }
@@ -199,7 +238,15 @@ export async function clear(catalog: Catalog, options: RequestOptions): Promise<
     return 'done'
   }
   const since = await retrying(catalog, options, (request) => catalog.load(request()))
-  await walk(catalog, { since, range: layout.allRecords, keysMax: keysMaxFor(since.definition.indexes), step }, options)
+  const weigh = ({ value }: EntryOf, { indexes }: Definition): number => {
+    const record = parseRecord(value)
+    return indexes.reduce((sum, index) => sum + layout.keysOf(index, '', record).length, 1)
+  }
+  await walk(
+    catalog,
+    { since, range: layout.allRecords, keysMax: keysMaxFor(since.definition.indexes), weigh, step },
+    options,
+  )
   return deleted
 }
 
@@ -208,7 +255,7 @@ function keysMaxFor(indexes: readonly Index[]): number {
 }
 
 /** Counts the keys under the prefix, if there is a listener. */
-async function reporter(
+export async function reporter(
   catalog: Catalog,
   prefix: string,
   onProgress: MaintenanceOptions['onProgress'],

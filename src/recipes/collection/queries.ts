@@ -2,9 +2,18 @@
  * Lists and finds records. A query reads entries from the index that it predicts, and then their records together with
  * the definition. It drops each entry that its record does not confirm, and starts again if the index has changed.
  */
-import { bytesToLatin1, isDate, present, utf8Decode, utf8Encode } from '../../base/index.ts'
-import { andThen, base64, bytesOf, type Codec, invalidArgument, keyText, type Tx } from '../../client/index.ts'
+import { isPromise, LIMITS, present, utf8Decode } from '../../base/index.ts'
+import {
+  type Client,
+  invalidArgument,
+  keyText,
+  type ReadOptions,
+  type Tx,
+  toCallOptions,
+  txScopeOf,
+} from '../../client/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
+import { isTooLarge } from './batches.ts'
 import {
   type Catalog,
   checkIndexName,
@@ -13,7 +22,20 @@ import {
   type Definition,
   isSameIndex,
 } from './definition.ts'
-import { encodeField, type Index, parseRecord } from './layout.ts'
+import type { Index } from './layout.ts'
+import {
+  boundsOf,
+  comesFirst,
+  fixedFields,
+  idRange,
+  indexRange,
+  type Query,
+  type Range,
+  toCursor,
+} from './query-range.ts'
+import { hasTime, type TimeForm, timeFormsOf, withStoredTimes } from './query-times.ts'
+import { parseRecord } from './record-json.ts'
+import { type Decode, isUnreadable } from './records.ts'
 import type { Page, StoredRecord } from './types.ts'
 
 const LIMIT_DEFAULT = 100
@@ -21,43 +43,22 @@ const LIMIT_DEFAULT = 100
 const ROUND_ENTRIES_MAX = 999
 /** This many of the largest records fit in one response, and use little of a transaction's limits. */
 const SMALL_ROUND_ENTRIES = 50
-const CHECKSUM_CHARS = 7
-const SHOWN_CHARS_MAX = 50
 
 /** A client, a transaction or a snapshot, in the namespace of the collection's client. */
-export type Source = Pick<Tx, 'getMany' | 'scan'>
+export type Source = Pick<Tx, 'getMany' | 'scan'> & { readonly countKeys?: Client['count'] }
 
 export interface Reader<Value> {
   readonly catalog: Catalog
   readonly source: Source
-  readonly codec: Codec<Value, never>
-  /** Without a schema, the JSON that confirmed an entry is the result. */
+  readonly decode: Decode<Value>
   readonly hasSchema: boolean
-  readonly isTransaction: boolean
 }
 
-export interface Query {
-  readonly index?: string | undefined
-  readonly where?: unknown
-  readonly from?: unknown
-  readonly to?: unknown
-  readonly reverse?: boolean | undefined
-  readonly limit?: number | undefined
-  readonly cursor?: string | undefined
-}
-
-export const QUERY_FIELDS = ['index', 'where', 'from', 'to', 'reverse', 'limit', 'cursor']
-
-/** The keys that a query selects, relative to the prefix of its index or of the records. */
-interface Range {
-  readonly fixed: string
-  /** These three follow `fixed`. `after` is the position of the cursor. */
-  readonly from: string | undefined
-  readonly to: string | undefined
-  readonly after: string | undefined
-  readonly reverse: boolean
-  /** Identifies the query in the checksum of its cursors. */
-  readonly identity: string
+const COUNT_FIELDS = ['index', 'where', 'from', 'to', 'startsWith', 'reverse', 'onInvalid']
+export const QUERY_FIELDS = {
+  count: COUNT_FIELDS,
+  scan: [...COUNT_FIELDS, 'limit'],
+  list: [...COUNT_FIELDS, 'limit', 'cursor'],
 }
 
 interface Match {
@@ -67,49 +68,162 @@ interface Match {
   readonly json: unknown
 }
 
+/** A page before its records are decoded. */
+interface Matches {
+  readonly matches: readonly Match[]
+  readonly cursor?: string
+}
+
 const INDEX_CHANGED = Symbol('index changed')
+/** Each catalog has its own objects for the indexes. */
+const timeForms = new WeakMap<Index, readonly TimeForm[]>()
+
+export function sourceOf(client: Client, { signal, timeout, traceparent, consistency }: ReadOptions): Source {
+  const request = { signal, timeout, traceparent } as ReadOptions
+  const options = { ...request, consistency } as ReadOptions
+  toCallOptions('get', options)
+  return {
+    getMany: (keys) => client.getMany(keys, options),
+    scan: (range) => client.scan({ ...options, ...range }),
+    countKeys: (range) => client.count({ ...options, ...range }),
+  }
+}
+
+export function skipsInvalid({ onInvalid = 'throw' }: Pick<Query, 'onInvalid'>): boolean {
+  if (onInvalid === 'throw' || onInvalid === 'skip') return onInvalid === 'skip'
+  throw invalidArgument("onInvalid must be 'throw' or 'skip'")
+}
 
 export async function list<Value>(reader: Reader<Value>, query: Query): Promise<Page<Value>> {
+  const skips = skipsInvalid(query)
+  const { matches, cursor } = await readPage(reader, hasTime(query) ? await withTimes(reader, query) : query)
+  const items: StoredRecord<Value>[] = []
+  const invalid: string[] = []
+  for (const { id, bytes, json } of matches)
+    try {
+      const value = reader.decode(id, bytes, json)
+      items.push({ id, value: isPromise(value) ? await value : value })
+    } catch (error) {
+      if (!skips || !isUnreadable(error)) throw error
+      invalid.push(id)
+    }
+  return { items, ...(cursor !== undefined && { cursor }), ...(skips && { invalid }) }
+}
+
+/** Yields the records before an invalid one, and sizes its pages by the records that it has seen. */
+export async function* scan<Value>(reader: Reader<Value>, given: Query): AsyncIterable<StoredRecord<Value>> {
+  const skips = skipsInvalid(given)
+  let left = toLimit(given.limit, Number.MAX_SAFE_INTEGER)
+  const query = hasTime(given) ? await withTimes(reader, given) : given
+  let cursor: string | undefined
+  for (let size = SMALL_ROUND_ENTRIES; ;) {
+    const limit = Math.min(left, size)
+    const page = await readPage(reader, { ...query, limit, cursor }).catch((error: unknown) => {
+      if (!isTooLarge(error) || limit <= SMALL_ROUND_ENTRIES) throw error
+    })
+    size = SMALL_ROUND_ENTRIES
+    if (page === undefined) continue
+    let pageBytes = 1
+    for (const { id, bytes, json } of page.matches) {
+      pageBytes += bytes.length
+      let value: Value
+      try {
+        const decoded = reader.decode(id, bytes, json)
+        value = isPromise(decoded) ? await decoded : decoded
+      } catch (error) {
+        if (skips && isUnreadable(error)) continue
+        throw error
+      }
+      left--
+      yield { id, value }
+    }
+    cursor = page.cursor
+    if (cursor === undefined || left === 0) return
+    if (txScopeOf(reader.source) === undefined)
+      size = Math.min(ROUND_ENTRIES_MAX - 1, Math.ceil((limit * LIMITS.scanPageBytesMax) / pageBytes))
+  }
+}
+
+export async function count(reader: Reader<unknown>, query: Query): Promise<number> {
   const { catalog, source } = reader
-  const { index: name, reverse = false, limit = LIMIT_DEFAULT } = query
-  if (typeof reverse !== 'boolean') throw invalidArgument('reverse must be true or false')
-  if (!Number.isSafeInteger(limit) || limit < 1) throw invalidArgument('limit must be a positive integer')
+  if (!skipsInvalid(query) && query.index === undefined && !reader.hasSchema && source.countKeys !== undefined) {
+    const { reverse: _, ...range } = boundsOf(catalog.layout.records, idRange(catalog, query))
+    return await source.countKeys(range)
+  }
+  let total = 0
+  for await (const _ of scan(reader, query)) total++
+  return total
+}
+
+function toLimit(limit: number | undefined, fallback: number): number {
+  if (limit === undefined || (Number.isSafeInteger(limit) && limit >= 1)) return limit ?? fallback
+  throw invalidArgument('limit must be a positive integer')
+}
+
+async function readPage(reader: Reader<unknown>, query: Query): Promise<Matches> {
+  const { catalog, source } = reader
+  const { layout } = catalog
+  const limit = toLimit(query.limit, LIMIT_DEFAULT)
   const wanted = Math.min(limit + 1, Number.MAX_SAFE_INTEGER)
-  if (name === undefined) {
-    const { records } = catalog.layout
+  // A match beyond the limit shows that there is another page.
+  const toPage = (matches: readonly Match[], base: string, range: Range): Matches => {
+    if (matches.length <= limit) return { matches }
+    const position = present(matches[limit - 1], 'the last match').key.slice(base.length + range.fixed.length)
+    return { matches: matches.slice(0, limit), cursor: toCursor(range, position) }
+  }
+  if (query.index === undefined) {
     const range = idRange(catalog, query)
     const matches: Match[] = []
-    for await (const { key, value } of source.scan({ ...boundsOf(records, range), limit: wanted })) {
+    for await (const { key, value } of source.scan({ ...boundsOf(layout.records, range), limit: wanted })) {
       const text = keyText(key)
-      matches.push({ key: text, id: text.slice(records.length), bytes: value, json: undefined })
+      matches.push({ key: text, id: text.slice(layout.records.length), bytes: value, json: undefined })
     }
-    return await toPage(reader, matches, limit, records, range)
+    return toPage(matches, layout.records, range)
   }
   const page = await withIndex(
     reader,
-    name,
+    query.index,
     (declaration) => indexRange(catalog, declaration, query),
     async (index, range) => {
       const matches = await readMatches(reader, index, range, wanted)
-      return matches === INDEX_CHANGED ? matches : toPage(reader, matches, limit, catalog.layout.prefixOf(index), range)
+      return matches === INDEX_CHANGED ? matches : toPage(matches, layout.prefixOf(index), range)
     },
   )
-  return page ?? { items: [] }
+  return page ?? { matches: [] }
 }
 
-export function find<Value>(
+/** Converts the times of a query to their stored form. The first such query of an index reads one of its records. */
+async function withTimes(reader: Reader<unknown>, query: Query): Promise<Query> {
+  if (query.index === undefined) return query
+  const named = (): Index | undefined => reader.catalog.latest.indexes.find(({ name }) => name === query.index)
+  let index = named()
+  let forms = index && timeForms.get(index)
+  if (forms === undefined) {
+    const [sample] = (await readPage(reader, { index: query.index, limit: 1 })).matches
+    index = named()
+    if (sample === undefined || index === undefined) return query
+    const read = await Promise.try(reader.decode, sample.id, sample.bytes).catch(() => undefined)
+    forms = timeFormsOf(index, sample.json, read)
+    timeForms.set(index, forms)
+  }
+  return withStoredTimes(present(index, 'the index'), forms, query)
+}
+
+export async function find<Value>(
   reader: Reader<Value>,
   name: string,
-  where: unknown,
+  fields: unknown,
 ): Promise<StoredRecord<Value> | undefined> {
   const { catalog, source } = reader
+  const query = { index: name, where: fields }
+  const { where } = hasTime(query) ? await withTimes(reader, query) : query
   const prepare = (declaration: Declaration): string => {
     if (!declaration.unique) throw invalidArgument(`find requires a unique index, but ${name} is not; use list`)
     const values = fixedFields(declaration, where)
     if (values.length === declaration.fields.length) return values.join('')
     throw invalidArgument(`find must be given every field of the index ${name}: ${declaration.fields.join(', ')}`)
   }
-  return withIndex(reader, name, prepare, async (index, fixed) => {
+  return await withIndex(reader, name, prepare, async (index, fixed) => {
     const key = catalog.layout.prefixOf(index) + fixed
     // The key may exceed the key limit, in which case no record has the value.
     const isPossible = catalog.layout.fits(key)
@@ -119,7 +233,8 @@ export function find<Value>(
       if (id !== undefined && id === previous) return undefined
       const matches = await confirm(reader, index, id === undefined ? [] : [{ key, id }])
       if (matches === INDEX_CHANGED) return matches
-      if (matches[0] !== undefined) return await toRecord(reader, matches[0])
+      const [match] = matches
+      if (match !== undefined) return { id: match.id, value: await reader.decode(match.id, match.bytes, match.json) }
       if (id === undefined) return undefined
       // The entry is stale, or the value has passed to another record between the two reads.
       previous = id
@@ -170,7 +285,7 @@ async function readMatches(
   const { layout } = reader.catalog
   const matches: Match[] = []
   let bounds: Parameters<Source['scan']>[0] = boundsOf(layout.prefixOf(index), range)
-  let aheadMax = reader.isTransaction ? SMALL_ROUND_ENTRIES : ROUND_ENTRIES_MAX
+  let aheadMax = txScopeOf(reader.source) !== undefined ? SMALL_ROUND_ENTRIES : ROUND_ENTRIES_MAX
   for (let seen = 0; ;) {
     const needed = Math.min(ROUND_ENTRIES_MAX, wanted - matches.length)
     // The rounds double in size while they find only stale entries, so the last one reads more records than it needs.
@@ -182,9 +297,9 @@ async function readMatches(
       const id = layout.idIn(value)
       if (id !== undefined) entries.push({ key: utf8Decode(key) ?? '', id })
     }
-    const confirmed = await confirm(reader, index, entries).catch((error: unknown) => {
+    const confirmed = await confirm(reader, index, entries, range).catch((error: unknown) => {
       const isAhead = limit > Math.max(needed, SMALL_ROUND_ENTRIES)
-      if (!isAhead || !(error instanceof FlotillaError) || error.code !== 'BATCH_TOO_LARGE') throw error
+      if (!isAhead || !isTooLarge(error)) throw error
       aheadMax = SMALL_ROUND_ENTRIES
     })
     if (confirmed === undefined) continue
@@ -202,136 +317,27 @@ async function confirm(
   { catalog, source }: Reader<unknown>,
   index: Index,
   entries: readonly { readonly key: string; readonly id: string }[],
+  range?: Range,
 ): Promise<Match[] | typeof INDEX_CHANGED> {
   const { layout } = catalog
-  const values = await source.getMany([...entries.map(({ id }) => layout.records + id), layout.definition])
+  // The entries of a multi-entry index can name a record many times.
+  const ids = index.multiEntry ? [...new Set(entries.map(({ id }) => id))] : entries.map(({ id }) => id)
+  const values = await source.getMany([...ids.map((id) => layout.records + id), layout.definition])
   if (!currentOf(catalog.decode(values.at(-1)), index)?.ready) return INDEX_CHANGED
-  const matches: Match[] = []
-  for (const [i, { key, id }] of entries.entries()) {
+  const records = new Map<string, Omit<Match, 'key'> & { readonly keys: readonly string[] }>()
+  for (const [i, id] of ids.entries()) {
     const bytes = values[i]
     const json = parseRecord(bytes)
-    if (bytes !== undefined && layout.entry(index, id, json) === key) matches.push({ key, id, bytes, json })
+    if (bytes !== undefined) records.set(id, { id, bytes, json, keys: layout.keysOf(index, id, json) })
+  }
+  const matches: Match[] = []
+  for (const { key, id } of entries) {
+    const record = records.get(id)
+    if (record === undefined || !record.keys.includes(key)) continue
+    const isRepeated = range && record.keys.length > 1 && !comesFirst(layout.prefixOf(index), range, key, record.keys)
+    if (!isRepeated) matches.push({ key, id, bytes: record.bytes, json: record.json })
   }
   return matches
-}
-
-/** A match beyond the limit shows that there is another page. */
-async function toPage<Value>(
-  reader: Reader<Value>,
-  matches: readonly Match[],
-  limit: number,
-  prefix: string,
-  { fixed, identity }: Range,
-): Promise<Page<Value>> {
-  const items: StoredRecord<Value>[] = []
-  for (const match of matches.slice(0, limit)) {
-    const item = toRecord(reader, match)
-    items.push('then' in item ? await item : item)
-  }
-  if (matches.length <= limit) return { items }
-  const position = present(matches[limit - 1], 'the last match').key.slice(prefix.length + fixed.length)
-  const text = base64(utf8Encode(checksum(identity, position) + position))
-  return { items, cursor: text.replaceAll('+', '-').replaceAll('/', '_').replace(/=+$/, '') }
-}
-
-function toRecord<Value>(
-  { catalog, codec, hasSchema }: Reader<Value>,
-  { id, bytes, json }: Match,
-): StoredRecord<Value> | Promise<StoredRecord<Value>> {
-  if (json !== undefined && !hasSchema) return { id, value: json as Value }
-  return andThen(codec.decode(bytes, catalog.layout.records + id), (value) => ({ id, value }))
-}
-
-function idRange(catalog: Catalog, query: Query): Range {
-  const { where, from = '\0', to } = query
-  if (where !== undefined) throw invalidArgument('where requires an index; without one, from and to bound the ids')
-  if (typeof from !== 'string' || (to !== undefined && typeof to !== 'string'))
-    throw invalidArgument('without an index, from and to are ids, and must be strings')
-  return toRange(catalog, query, [], '', from || '\0', to)
-}
-
-function indexRange(catalog: Catalog, index: Declaration, query: Query): Range {
-  const values = query.where === undefined ? [] : fixedFields(index, query.where)
-  if (values.length === index.fields.length && (query.from !== undefined || query.to !== undefined))
-    throw invalidArgument(
-      `from and to bound the field after those of where, but where has every field of ${index.name}`,
-    )
-  const [from, to] = (['from', 'to'] as const).map((name) =>
-    query[name] === undefined ? undefined : encodeArgument(name, query[name]),
-  )
-  return toRange(catalog, query, [index.name, ...index.fields], values.join(''), from, to)
-}
-
-function toRange(
-  { scope, layout }: Catalog,
-  { reverse = false, cursor }: Query,
-  order: readonly string[],
-  fixed: string,
-  from: string | undefined,
-  to: string | undefined,
-): Range {
-  const identity = JSON.stringify([bytesToLatin1(scope.namespace), layout.name, order, fixed, from, to, reverse])
-  const range = { fixed, from, to, reverse, identity }
-  return { ...range, after: cursor === undefined ? undefined : positionOf(cursor, range) }
-}
-
-/** The checksum detects mistakes. A forged cursor is confined by the query's own prefix and bounds. */
-function positionOf(cursor: unknown, { identity, from, to }: Omit<Range, 'after'>): string {
-  const isEncoded = typeof cursor === 'string' && /^[\w-]+$/.test(cursor) && cursor.length % 4 !== 1
-  const text = (isEncoded && utf8Decode(bytesOf(cursor.replaceAll('-', '+').replaceAll('_', '/'), 'base64'))) || ''
-  const position = text.slice(CHECKSUM_CHARS)
-  const isBefore = (bound: string): boolean => bytesToLatin1(utf8Encode(position)) < bytesToLatin1(utf8Encode(bound))
-  const isInside = (from === undefined || !isBefore(from)) && (to === undefined || isBefore(to))
-  if (isInside && text.startsWith(checksum(identity, position))) return position
-  throw invalidArgument(
-    'cursor must come from a page of the same query, with the same index, where, from, to and reverse',
-    'omit cursor for the first page',
-  )
-}
-
-/** FNV-1a. */
-function checksum(identity: string, position: string): string {
-  const text = identity + position
-  let hash = 0x811c9dc5
-  for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)
-  return (hash >>> 0).toString(36).padStart(CHECKSUM_CHARS, '0')
-}
-
-function boundsOf(base: string, { fixed, from, to, after, reverse }: Range): Parameters<Source['scan']>[0] {
-  const prefix = base + fixed
-  const start = after === undefined || reverse ? from : `${after}\0`
-  const end = after === undefined || !reverse ? to : after
-  return {
-    prefix,
-    reverse,
-    ...(start !== undefined && { start: prefix + start }),
-    ...(end !== undefined && { end: prefix + end }),
-  }
-}
-
-/** Encodes the fields of `where`, which must be the first fields of the index. */
-function fixedFields({ name, fields }: Declaration, where: unknown): string[] {
-  if (typeof where !== 'object' || where === null || Array.isArray(where) || Symbol.iterator in where || isDate(where))
-    throw invalidArgument(`the fields to match must be an object, such as { ${JSON.stringify(fields[0])}: value }`)
-  const given = Object.keys(where)
-  const unknown = given.find((field) => !fields.includes(field))
-  if (unknown !== undefined)
-    throw invalidArgument(
-      `the index ${name} has no field ${JSON.stringify(unknown.slice(0, SHOWN_CHARS_MAX))}; it has ${fields.join(', ')}`,
-    )
-  return fields.slice(0, given.length).map((field) => {
-    if (given.includes(field)) return encodeArgument(field, (where as Record<string, unknown>)[field])
-    throw invalidArgument(`where must have the first fields of the index ${name}, but skips ${field}`)
-  })
-}
-
-/** Rejects an undefined field, which would otherwise widen the query to other records. */
-function encodeArgument(name: string, value: unknown): string {
-  if (isDate(value) && !Number.isNaN(value.getTime())) return encodeField(value.toISOString())
-  if (typeof value === 'string' || typeof value === 'boolean' || (typeof value === 'number' && !Number.isNaN(value)))
-    return encodeField(value)
-  const found = value === null || typeof value === 'number' ? value : isDate(value) ? 'an invalid Date' : typeof value
-  throw invalidArgument(`${name} must be a string, a number, a boolean or a Date, not ${found}`)
 }
 
 function notReady(collection: string, index: string): FlotillaError {

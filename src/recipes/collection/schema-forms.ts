@@ -13,9 +13,14 @@
  */
 import { utf8Encode } from '../../base/index.ts'
 import { invalidArgument } from '../../client/index.ts'
-import { fieldOf, type Index } from './layout.ts'
+import type { Index } from './layout.ts'
+import { merged, requireNoHiddenField } from './merge.ts'
+import { fieldOf, own } from './record-json.ts'
 import { type Decoder, InputSearch } from './schema-inputs.ts'
-import { childOf, isObject, isSame, jsonOf, mapFields, NonJson, type Output, own, typeOf } from './schema-output.ts'
+import { childOf, isObject, isSame, jsonOf, NonJson, Output, typeOf } from './schema-output.ts'
+
+/** Each costs one validation. */
+const HIDDEN_FIELDS_MAX = 200
 
 /** The record that an update found. */
 export interface Found {
@@ -39,13 +44,73 @@ export async function storedForm(
       `the schema's output for ${search.mismatch} cannot be stored so that it reads back unchanged`,
       'pass that field explicitly, or make the schema accept its own output as JSON, as z.coerce.date() does',
     )
-  const form = await indexable(search, input, indexes)
-  if (old !== undefined)
-    for (const mergesElements of [true, false]) {
-      const candidate = merged(old.stored, old.base, form, mergesElements)
-      if (await search.readsBack(candidate)) return JSON.stringify(candidate)
-    }
+  const form = await indexable(search, input, indexes, 'put')
+  if (old === undefined) return JSON.stringify(form)
+  const candidate = await mergedForm(search, old, form)
+  if (candidate !== undefined) return JSON.stringify(await indexable(search, candidate, indexes, 'update'))
+  requireNoHiddenField(old.stored, old.base)
   return JSON.stringify(form)
+}
+
+/** Returns undefined if no merge has the result that the caller wants. */
+async function mergedForm(search: InputSearch, { stored, base }: Found, form: unknown): Promise<unknown> {
+  let candidate: unknown
+  for (const mergesElements of [true, false]) {
+    candidate = merged(stored, base, form, mergesElements)
+    if (await search.readsBack(candidate)) return candidate
+  }
+  // The schema consumes some of the fields that it does not return, as in a renaming. Only the others can stay.
+  const hidden = hiddenFields(stored, base).filter(
+    (path) => path.reduce(own, form) === undefined && path.reduce(own, candidate) !== undefined,
+  )
+  if (hidden.length > HIDDEN_FIELDS_MAX) return undefined
+  let kept = hidden.reduce((record, path) => withField(record, path, undefined), candidate)
+  if (!(await search.readsBack(kept))) return undefined
+  for (const path of hidden) {
+    const more = withField(kept, path, path.reduce(own, stored))
+    if (await search.readsBack(more)) kept = more
+  }
+  return kept
+}
+
+function hiddenFields(stored: unknown, base: unknown): string[][] {
+  if (base === undefined) return [[]]
+  if (!isObject(stored) || !isObject(base)) return []
+  return Object.keys(stored).flatMap((name) =>
+    hiddenFields(stored[name], own(base, name)).map((path) => [name, ...path]),
+  )
+}
+
+/** Returns a stored record whose indexed fields are as readers see them. That is `stored` itself if they already are. */
+export async function indexedForm(
+  codec: Decoder,
+  stored: unknown,
+  value: unknown,
+  indexes: readonly Index[],
+): Promise<unknown> {
+  const search = new InputSearch(codec, stored, value, 'store')
+  if (misreadFields(search.output, stored, indexes).length === 0) return stored
+  // A record that lacks a generated default never reads back.
+  const input = (await search.readsBack(stored)) ? undefined : await search.find()
+  return await indexable(search, input === undefined ? stored : merged(stored, input, input, true), indexes, 'migrate')
+}
+
+/** Describes a default of the index that the schema contradicts, as far as this record can show it. */
+export async function otherDefault(
+  codec: Decoder,
+  stored: unknown,
+  { defaults = {} }: Index,
+): Promise<string | undefined> {
+  for (const [field, wanted] of Object.entries(defaults)) {
+    const path = field.split('.')
+    const without = utf8Encode(JSON.stringify(withField(stored, path, undefined)))
+    // The schema may require the field.
+    const output = await Promise.try(() => codec.decode(without, field)).catch(() => undefined)
+    const seen = jsonOf(path.reduce(childOf, new Output(output).tree))
+    if (seen !== undefined && !isSame([seen].flat(), [wanted]))
+      return `the schema has another default for ${field} than the index; make them equal`
+  }
+  return undefined
 }
 
 /** Prepares an update. It must be called before the update's function, which may modify `value`. */
@@ -59,18 +124,48 @@ export async function toFound(codec: Decoder, stored: unknown, value: unknown): 
   )
 }
 
-/** Gives each indexed field the value that readers see. */
-async function indexable(search: InputSearch, input: unknown, indexes: readonly Index[]): Promise<unknown> {
+/** The indexed fields that are stored differently from how readers see them. */
+function misreadFields({ tree }: Output, record: unknown, indexes: readonly Index[]): string[] {
+  return [...new Set(indexes.flatMap(({ fields }) => fields))].filter((field) => {
+    const stored = fieldOf(record, field) ?? undefined
+    const seen = field.split('.').reduce(childOf, tree)
+    const isElements = indexes.some(({ fields, multiEntry }) => multiEntry && fields.includes(field))
+    // The index itself rejects an object, and an array that it does not expect.
+    if (typeof stored === 'object' && !(isElements && Array.isArray(stored))) return false
+    const sample = sampleOf(seen)
+    if (stored !== undefined && sample instanceof NonJson && !sample.isFaithful) return false
+    // The reader of a long number has seen it rounded.
+    if (typeof stored === 'number' && Math.abs(stored) > Number.MAX_SAFE_INTEGER) return false
+    return !isSame(stored, jsonOf(seen) ?? seen ?? undefined)
+  })
+}
+
+/** Stands for all elements, if the value is an array. */
+function sampleOf(value: unknown): unknown {
+  return Array.isArray(value) && value.length > 0 ? value[0] : value
+}
+
+/**
+ * Gives each indexed field the value that readers see. An update leaves a value that the schema replaces
+ * whatever it is, as `catch` does with one that only newer code knows.
+ */
+async function indexable(
+  search: InputSearch,
+  input: unknown,
+  indexes: readonly Index[],
+  call: 'put' | 'update' | 'migrate',
+): Promise<unknown> {
   const { output } = search
   let form = input
-  for (const field of new Set(indexes.flatMap(({ fields }) => fields))) {
+  for (const field of misreadFields(output, input, indexes)) {
     const path = field.split('.')
     const stored = fieldOf(form, field) ?? undefined
     const seen = path.reduce(childOf, output.tree)
     const wanted = jsonOf(seen) ?? seen ?? undefined
-    // The index itself rejects an array or an object.
-    if (typeof stored === 'object' || stored === wanted) continue
-    if (stored !== undefined && seen instanceof NonJson && !seen.isFaithful) continue
+    if (call === 'update' && stored !== undefined && (await search.readsBack(withField(form, path, { '': null }))))
+      continue
+    // A field that the schema does not know must stay, although the record would read the same without it.
+    if (call !== 'put' && seen === undefined && (output.isOpaque || isInputOnly(output, path, stored))) continue
     const candidate = withField(form, path, jsonOf(seen))
     const isSet = wanted === undefined ? !output.isOpaque : isSame(fieldOf(candidate, field), wanted)
     if (isSet && (await search.readsBack(candidate))) form = candidate
@@ -87,7 +182,7 @@ async function indexable(search: InputSearch, input: unknown, indexes: readonly 
 function isInputOnly({ tree, isOpaque }: Output, path: readonly string[], stored: unknown): boolean {
   if (stored === undefined) return false
   const seen = path.reduce(childOf, tree) ?? undefined
-  if (seen !== undefined) return typeOf(stored) !== typeOf(seen)
+  if (seen !== undefined) return typeOf(stored) !== typeOf(seen) || typeOf(sampleOf(stored)) !== typeOf(sampleOf(seen))
   return !isOpaque && !Object.hasOwn(Object(path.slice(0, -1).reduce(childOf, tree)), path.at(-1) ?? '')
 }
 
@@ -96,37 +191,4 @@ function withField(record: unknown, [name, ...rest]: readonly string[], value: u
   if (name === undefined) return value
   if (record !== undefined && !isObject(record)) return record
   return { ...record, [name]: withField(own(record, name), rest, value) }
-}
-
-/** A three-way merge. It keeps the stored form of what did not change, and the fields that the schema does not know. */
-function merged(stored: unknown, base: unknown, next: unknown, mergesElements: boolean): unknown {
-  if (stored === undefined) return next
-  if (isObject(stored) && isObject(base) && isObject(next))
-    return mapFields(Object.keys({ ...stored, ...next }), (name) =>
-      merged(own(stored, name), own(base, name), own(next, name), mergesElements),
-    )
-  if (mergesElements && Array.isArray(stored) && Array.isArray(base) && Array.isArray(next))
-    if (stored.length === base.length) return mergedElements(stored, base, next)
-  return isSame(base, next) ? stored : next
-}
-
-/** Elements have no identity, so only those that are unchanged get their stored form, wherever they have moved. */
-function mergedElements(stored: readonly unknown[], base: readonly unknown[], next: readonly unknown[]): unknown[] {
-  const positions = new Map<string, number[]>()
-  for (let i = base.length - 1; i >= 0; i--) {
-    const text = sortedJson(base[i])
-    const equal = positions.get(text) ?? []
-    equal.push(i)
-    positions.set(text, equal)
-  }
-  return next.map((element) => {
-    const i = positions.get(sortedJson(element))?.pop()
-    return i === undefined ? element : merged(stored[i], base[i], element, true)
-  })
-}
-
-function sortedJson(value: unknown): string {
-  return JSON.stringify(value, (_, each) =>
-    isObject(each) ? mapFields(Object.keys(each).sort(), (n) => each[n]) : each,
-  )
 }

@@ -7,19 +7,8 @@
  */
 import { utf8Encode } from '../../base/index.ts'
 import type { Codec } from '../../client/index.ts'
-import {
-  childOf,
-  differences,
-  isObject,
-  isSame,
-  jsonOf,
-  mapFields,
-  NonJson,
-  Output,
-  own,
-  type Path,
-  typeOf,
-} from './schema-output.ts'
+import { mapFields, own } from './record-json.ts'
+import { childOf, differences, isObject, isSame, jsonOf, NonJson, Output, type Path, typeOf } from './schema-output.ts'
 
 export type Decoder = Codec<unknown, never>
 

@@ -1,8 +1,8 @@
 /** A copy of a schema's output that can be compared, although it may contain dates, class instances and cycles. */
 import { bytesToLatin1, isDate } from '../../base/index.ts'
+import { type JsonObject, mapFields, own } from './record-json.ts'
 
 export type Path = readonly (string | number)[]
-export type JsonObject = Record<string, unknown>
 
 /** A value that JSON cannot represent. Everything else in an output is copied as JSON. */
 export class NonJson {
@@ -148,13 +148,4 @@ export function typeOf(tree: unknown): string {
 
 export function isObject(tree: unknown): tree is JsonObject {
   return typeOf(tree) === 'object'
-}
-
-export function own(parent: unknown, name: string | number): unknown {
-  const hasField = typeof parent === 'object' && parent !== null && Object.hasOwn(parent, name)
-  return hasField ? (parent as JsonObject)[name] : undefined
-}
-
-export function mapFields(names: readonly string[], valueAt: (name: string) => unknown): JsonObject {
-  return Object.fromEntries(names.map((name) => [name, valueAt(name)]))
 }

@@ -5,7 +5,7 @@ import type { Lock, RequestOptions, Schema, WatchEvent, WatchOptions } from '../
 export type FieldValue = boolean | number | string | Date
 
 /** The dotted paths to the fields of `Value` that can be indexed. Paths below five levels are not checked. */
-export type FieldPath<Value, Depth extends readonly unknown[] = []> = unknown extends Value
+export type FieldPath<Value, Depth extends readonly unknown[] = [], Leaf = FieldValue> = unknown extends Value
   ? string
   : Depth['length'] extends 5
     ? string
@@ -13,9 +13,18 @@ export type FieldPath<Value, Depth extends readonly unknown[] = []> = unknown ex
       ? never
       : {
           [Name in keyof Value & string]-?:
-            | (unknown extends Value[Name] ? Name : [Extract<Value[Name], FieldValue>] extends [never] ? never : Name)
-            | `${Name}.${FieldPath<Value[Name], [...Depth, unknown]>}`
+            | (unknown extends Value[Name] ? Name : [Extract<Value[Name], Leaf>] extends [never] ? never : Name)
+            | `${Name}.${FieldPath<Value[Name], [...Depth, unknown], Leaf>}`
         }[keyof Value & string]
+
+/** A query of a multi-entry index takes one element. */
+type ValuesOf<Field> = unknown extends Field
+  ? FieldValue
+  : Field extends readonly (infer Element)[]
+    ? unknown extends Element
+      ? FieldValue
+      : Extract<Element, FieldValue>
+    : Extract<Field, FieldValue>
 
 type At<Value, Path extends string> = unknown extends Value
   ? FieldValue
@@ -25,9 +34,7 @@ type At<Value, Path extends string> = unknown extends Value
         ? At<Value[Name], Rest>
         : never
       : Path extends keyof Value
-        ? unknown extends Value[Path]
-          ? FieldValue
-          : Extract<Value[Path], FieldValue>
+        ? ValuesOf<Value[Path]>
         : never
     : never
 
@@ -40,9 +47,21 @@ export interface IndexDefinition<Value = unknown> {
   /** The index sorts by these fields, and then by id. A record in which one is missing or null is not in the index. */
   readonly fields: readonly FieldPath<Value>[]
   readonly unique?: boolean
+  /** Compares strings without regard to case. The record keeps its spelling. */
+  readonly ignoreCase?: boolean
+  /** The values with which missing fields are indexed. They do not apply to `null`, and do not change what readers get. */
+  readonly defaults?: { readonly [field: string]: boolean | number | string }
 }
 
-export type IndexDefinitions<Value = unknown> = { readonly [name: string]: IndexDefinition<Value> }
+/** An index in which one field of a record can be an array. The record has an entry for each distinct element. */
+export interface MultiEntryIndexDefinition<Value = unknown> extends Omit<IndexDefinition, 'fields'> {
+  readonly fields: readonly FieldPath<Value, [], FieldValue | readonly (FieldValue | null)[]>[]
+  readonly multiEntry: boolean
+}
+
+export type IndexDefinitions<Value = unknown> = {
+  readonly [name: string]: IndexDefinition<Value> | MultiEntryIndexDefinition<Value>
+}
 
 /** The constraint on the type of a collection's `indexes`. */
 export type AnyIndexes = { readonly [name: string]: { readonly fields: readonly string[]; readonly unique?: boolean } }
@@ -62,7 +81,11 @@ type Exactly<Value, Fixed extends string, Others extends string> = {
   readonly [Path in Fixed]: FieldAt<Value, Path>
 } & { readonly [Path in Others]?: never }
 
-type Bounds<Field> = { readonly from?: Field | undefined; readonly to?: Field | undefined }
+type Bounds<Field> = {
+  readonly from?: Field | undefined
+  readonly to?: Field | undefined
+  readonly startsWith?: ([Extract<Field, string>] extends [never] ? never : string) | undefined
+}
 
 /** One alternative for each number of fields that `where` can fix. */
 type Selection<Value, Fields extends readonly string[], Fixed extends string = never> = number extends Fields['length']
@@ -77,15 +100,12 @@ type Selection<Value, Fields extends readonly string[], Fixed extends string = n
     : { readonly where: Exactly<Value, Fixed, never> } & Bounds<never>
 
 /**
- * `where` fixes the first fields of the index. `from` (inclusive) and `to` (exclusive) bound the next one, or the id if
- * there is no `index`.
+ * `where` fixes the first fields of the index. `from` (inclusive) and `to` (exclusive), or `startsWith`, bound the next
+ * one, or the id if there is no `index`.
  */
-export type ListQuery<Value = unknown, Indexes extends AnyIndexes = IndexDefinitions<Value>> = {
+export type CountQuery<Value = unknown, Indexes extends AnyIndexes = IndexDefinitions<Value>> = {
   readonly reverse?: boolean | undefined
-  /** The size of a page. Defaults to 100. */
-  readonly limit?: number | undefined
-  /** Continues after the page that returned it. The rest of the query, except `limit`, must be the same. */
-  readonly cursor?: string | undefined
+  readonly onInvalid?: OnInvalid | undefined
 } & (
   | ({ readonly index?: undefined; readonly where?: undefined } & Bounds<string>)
   // Accepts a name that is chosen at run time.
@@ -94,6 +114,27 @@ export type ListQuery<Value = unknown, Indexes extends AnyIndexes = IndexDefinit
       [Name in keyof Indexes & string]: { readonly index: Name } & Selection<Value, Indexes[Name]['fields']>
     }[keyof Indexes & string]
 )
+
+/** What a reader does with a record that is not JSON or fails the schema. Defaults to `throw`. */
+export type OnInvalid = 'throw' | 'skip'
+
+export type ScanQuery<Value = unknown, Indexes extends AnyIndexes = IndexDefinitions<Value>> = CountQuery<
+  Value,
+  Indexes
+> & {
+  /** The most records to yield. */
+  readonly limit?: number | undefined
+}
+
+export type ListQuery<Value = unknown, Indexes extends AnyIndexes = IndexDefinitions<Value>> = CountQuery<
+  Value,
+  Indexes
+> & {
+  /** The size of a page. Defaults to 100. */
+  readonly limit?: number | undefined
+  /** Continues after the page that returned it, which must be of the same selection and order. `null` means none. */
+  readonly cursor?: string | null | undefined
+}
 
 export type UniqueIndexName<Indexes extends AnyIndexes> = {
   [Name in keyof Indexes & string]: 'unique' extends keyof Indexes[Name]
@@ -116,6 +157,8 @@ export interface Page<Value> {
   readonly items: StoredRecord<Value>[]
   /** Absent on the last page. It is safe in a URL. */
   readonly cursor?: string
+  /** With `onInvalid: 'skip'`, the ids of the skipped records. They count towards `limit`. */
+  readonly invalid?: string[]
 }
 
 export interface RecordTtl {
@@ -137,6 +180,8 @@ export interface CollectionReader<Value, Indexes extends AnyIndexes = IndexDefin
     fields: UniqueFields<Input, Indexes[Name]['fields']>,
   ): Promise<StoredRecord<Value> | undefined>
   list(query?: ListQuery<Input, Indexes>): Promise<Page<Value>>
+  scan(query?: ScanQuery<Input, Indexes>): AsyncIterable<StoredRecord<Value>>
+  count(query?: CountQuery<Input, Indexes>): Promise<number>
 }
 
 /** A collection in a transaction. Await each call. One that rejects has buffered nothing. */
@@ -151,6 +196,8 @@ export interface CollectionTx<Value, Indexes extends AnyIndexes = IndexDefinitio
 export interface RecordWatchOptions extends Omit<WatchOptions, 'key' | 'prefix' | 'start' | 'end'> {
   /** Watches a single record. */
   readonly id?: string
+  /** `skip` omits the put of an invalid record, and an invalid `previous`. */
+  readonly onInvalid?: OnInvalid | undefined
 }
 
 type ById<Event> = Event extends { readonly key: string } ? Omit<Event, 'key'> & { readonly id: string } : Event
@@ -164,7 +211,7 @@ export interface Progress {
   /** The index that `build` is filling. */
   readonly index?: string
   readonly done: number
-  /** Counted at the start, so it is an estimate beside writers. */
+  /** Counted at the start, so it is an estimate beside writers. For an iterable without a length, it equals `done`. */
   readonly total: number
 }
 
@@ -179,9 +226,10 @@ export interface Duplicate {
   readonly ids: readonly string[]
 }
 
-/** A record that cannot have an entry, for example because the indexed field is an array. */
+/** A record that fails the schema, is not stored as the schema reads it, or cannot have its entries. */
 export interface InvalidRecord {
-  readonly index: string
+  /** Absent if the problem does not concern an index. */
+  readonly index?: string
   readonly id: string
   readonly message: string
 }

@@ -4,12 +4,16 @@
  * A write on its own first predicts that the definition is unchanged and that its new unique values are free, and makes
  * those predictions the conditions of one `txn`. If any is wrong, it runs again as an interactive transaction, which
  * reads whatever it needs, explains a violation, and takes its turn on a contended record.
+ *
+ * An index that is not ready rejects only the writes of code that declares it. Any other write that it cannot take drops
+ * it in the same transaction, so only a new build, which then meets that record, can make it ready.
  */
-import { bytesToLatin1, LIMITS, present } from '../../base/index.ts'
+import { bytesToLatin1, isPromise, LIMITS, present } from '../../base/index.ts'
 import {
   type BatchOperation,
   type Client,
   type CommitHooks,
+  invalidArgument,
   type RequestOptions,
   type TransactOptions,
   type Tx,
@@ -19,17 +23,22 @@ import {
   txScopeOf,
 } from '../../client/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
-import type { Catalog, Version } from './definition.ts'
-import { entryTtl, fieldOf, type Index, type Layout, parseRecord } from './layout.ts'
+import { type Catalog, definitionText, type Stored, type Version, withoutIndexes } from './definition.ts'
+import { entryTtl, type Index, type Layout } from './layout.ts'
+import { fieldOf, isJsonObject, parseExact, parseRecord, recordText } from './record-json.ts'
 
 export interface Write {
   readonly id: string
-  /** `create` requires the record to be absent. `update` and `del` do nothing if it is. */
-  readonly kind: 'create' | 'put' | 'update' | 'del'
-  /** Returns the new JSON text, or undefined for `del`. It can be called repeatedly. */
-  readonly next: (old: Uint8Array | undefined, indexes: readonly Index[]) => Promise<string> | undefined
+  /** `create` requires the record to be absent. `update`, `migrate` and `del` do nothing if it is. */
+  readonly kind: 'create' | 'put' | 'update' | 'migrate' | 'del'
+  /** Returns the new JSON text, or undefined for `del` and for a `migrate` without a change. It can be called repeatedly. */
+  readonly next: (
+    old: Uint8Array | undefined,
+    indexes: readonly Index[],
+  ) => Promise<string | undefined> | string | undefined
   readonly ttl: number | undefined
   readonly keepsTtl: boolean
+  readonly ifRevision?: number | undefined
 }
 
 export interface Written {
@@ -50,14 +59,20 @@ export interface EntryChanges {
   readonly deletes: string[]
   readonly claims: Claim[]
   readonly releases: string[]
+  /** The indexes that cannot take the record, and must not reject it. */
+  readonly abandoned: Index[]
 }
 
 /** The state of one attempt of a transaction, which all collections share. */
 export interface TxState {
   /** Settles when the latest call has. */
   turn: Promise<unknown>
-  /** The TTLs that the transaction has written, by absolute key. */
+  /** The TTLs that the transaction has written or read ahead, by absolute key. */
   readonly ttls: Map<string, number | undefined>
+  /** The writes that wait for their turn, and whose keys have not been read ahead. */
+  readonly queued: Map<Catalog, Write[]>
+  /** Whether a `create` has met a record. */
+  hasCollided: boolean
 }
 
 /** A transaction, in the namespace of the collection's client. */
@@ -71,7 +86,12 @@ const txStates = new WeakMap<CommitHooks, TxState>()
 const NOTHING: Written = { existed: false, text: undefined }
 
 export function toTxSource({ scope: { namespace } }: Catalog, hooks: CommitHooks): TxSource {
-  const state = txStates.get(hooks) ?? { turn: Promise.resolve(), ttls: new Map() }
+  const state = txStates.get(hooks) ?? {
+    turn: Promise.resolve(),
+    ttls: new Map(),
+    queued: new Map(),
+    hasCollided: false,
+  }
   txStates.set(hooks, state)
   return { tx: namespace.length === 0 ? hooks : hooks.namespace(namespace), hooks, state }
 }
@@ -80,8 +100,15 @@ export async function writeAlone(catalog: Catalog, write: Write, options: Transa
   const request = catalog.deadline(options, LIMITS.requestTimeoutMsDefault)
   const { ifHolding } = options
   if (ifHolding === undefined) {
+    const read = (): Promise<Stored | undefined> => catalog.client.getEntry(catalog.layout.record(write.id), request())
+    // A call that changes nothing must not store the definition.
+    const isReadFirst = needsRecord(write) || write.ifRevision !== undefined
+    let old = isReadFirst ? await read() : undefined
+    checkRevision(catalog.layout, write, old)
+    if (old === undefined && needsRecord(write)) return NOTHING
     const version = await catalog.forWrites(request)
-    const written = await tryPredicted(catalog, version, write, request)
+    if (!isReadFirst && write.kind === 'put' && !isBlind(write, version)) old = await read()
+    const written = (await tryPredicted(catalog, version, [write], [old], request))?.[0]
     if (written !== undefined) return written
     // The definition may have a new revision, even if its content is the same.
     catalog.forget(version)
@@ -92,63 +119,207 @@ export async function writeAlone(catalog: Catalog, write: Write, options: Transa
   )
 }
 
-/** Returns undefined, without any effect, if a prediction was wrong. */
-async function tryPredicted(
+function needsRecord({ kind }: Write): boolean {
+  return kind !== 'create' && kind !== 'put'
+}
+
+function isBlind({ kind, ifRevision }: Write, { definition }: Version): boolean {
+  return kind === 'put' && ifRevision === undefined && definition.indexes.length === 0
+}
+
+/** The part of a predicted transaction that belongs to one write. */
+interface Prediction {
+  readonly write: Write
+  readonly written: Written
+  readonly conditions: TxnCondition[]
+  readonly operations: BatchOperation[]
+  /** The unique entries that should name the record, and must be read first. */
+  readonly unread: readonly string[]
+  /** Those of them that need no write if they exist. */
+  readonly kept: readonly string[]
+  /** The record and its unique entries, which no other write of the transaction may touch. */
+  readonly keys: readonly string[]
+  readonly bytes: number
+}
+
+/**
+ * Commits as many of the first writes as one transaction can predict, which may be none. `olds` are their records. Returns
+ * undefined, without any effect, if a prediction was wrong.
+ */
+export async function tryPredicted(
+  catalog: Catalog,
+  version: Version,
+  writes: readonly Write[],
+  olds: readonly (Stored | undefined)[],
+  request: () => RequestOptions,
+): Promise<Written[] | undefined> {
+  const predictions: Prediction[] = []
+  const touched = new Set<string>()
+  const total = { conditions: 1, operations: 0, bytes: 0 }
+  for (const [i, write] of writes.entries()) {
+    let prediction: Prediction | undefined
+    try {
+      const old = olds[i]
+      const next =
+        old || !needsRecord(write) ? write.next(old?.value, catalog.bindingOf(version.definition)) : undefined
+      prediction = predict(catalog, version, write, old, isPromise(next) ? await next : next)
+    } catch (error) {
+      if (writes.length === 1) throw error
+    }
+    if (prediction === undefined || prediction.keys.some((key) => touched.has(key))) break
+    total.conditions += prediction.conditions.length + prediction.unread.length
+    total.operations += prediction.operations.length
+    total.bytes += prediction.bytes
+    if (
+      i > 0 &&
+      (Math.max(total.conditions, total.operations) > LIMITS.batchOpsMax || total.bytes > LIMITS.batchBytesMax)
+    )
+      break
+    for (const key of prediction.keys) touched.add(key)
+    predictions.push(prediction)
+  }
+  const entries = await readKeys(
+    catalog.client,
+    predictions.flatMap(({ unread }) => unread),
+    request,
+  )
+  const conditions: TxnCondition[] = []
+  const operations: BatchOperation[] = []
+  const results: Written[] = []
+  for (const prediction of predictions) {
+    const reads = prediction.unread.map((key) => ({ key, ...present(entries.get(key), 'an entry') }))
+    if (reads.some(({ value }) => value !== undefined && catalog.layout.idIn(value) !== prediction.write.id)) break
+    conditions.push(...prediction.conditions, ...reads.map(({ key, revision }) => ({ key, revision })))
+    const existing = prediction.kept.filter((key) => entries.get(key)?.value !== undefined)
+    operations.push(...prediction.operations.filter(({ key }) => !existing.includes(key as string)))
+    results.push(prediction.written)
+  }
+  return operations.length === 0 || (await catalog.commit(version, conditions, operations, request()))
+    ? results
+    : undefined
+}
+
+/** Returns undefined if the write needs an interactive transaction. */
+function predict(
   catalog: Catalog,
   version: Version,
   write: Write,
-  request: () => RequestOptions,
-): Promise<Written | undefined> {
-  const { client, layout } = catalog
-  const { indexes } = version.definition
+  old: Stored | undefined,
+  text: string | undefined,
+): Prediction | undefined {
   const { id, kind } = write
-  const key = layout.record(id)
-  const isBlind = kind === 'put' && indexes.length === 0
-  const old = kind === 'create' || isBlind ? undefined : await client.getEntry(key, request())
-  if (old === undefined && (kind === 'update' || kind === 'del')) return NOTHING
-  const text = await write.next(old?.value, indexes)
+  const key = catalog.layout.record(id)
+  const written = { existed: old !== undefined, text }
+  if (text === undefined && (kind !== 'del' || old === undefined))
+    return { write, written, conditions: [], operations: [], unread: [], keys: [], kept: [], bytes: 0 }
   let changes: EntryChanges
   try {
-    changes = entryChanges(layout, indexes, id, old?.value, text)
+    changes = entryChanges(catalog, version.definition.indexes, id, old?.value, text)
   } catch {
     // The index that rejects the record may have been dropped.
     return undefined
   }
+  const { puts, deletes, claims, releases, abandoned } = changes
+  if (abandoned.length > 0) return undefined
   const ttl = write.keepsTtl ? old?.expiresIn : write.ttl
-  const lifetime = entryTtl(ttl)
-  const conditions: TxnCondition[] = isBlind ? [] : [{ key, revision: old?.revision ?? 0 }]
-  const operations: BatchOperation[] = [
-    text === undefined ? { op: 'delete', key } : { op: 'put', key, value: text, ...ttlOptions(write) },
-  ]
-  const { puts, deletes, claims, releases } = changes
   const hasTtl = ttl !== undefined || old?.expiresIn !== undefined
+  const conditions: TxnCondition[] = isBlind(write, version) ? [] : [{ key, revision: old?.revision ?? 0 }]
   const unread = [...releases]
+  const kept: string[] = []
   for (const { index, key: entry, isUnchanged } of claims) {
     // An unchanged value already has the right entry, unless its TTL changes or the build has not reached it.
     if (isUnchanged && index.ready && !hasTtl) continue
     if (isUnchanged) unread.push(entry)
     else conditions.push({ key: entry, revision: 0 })
+    if (isUnchanged && !hasTtl) kept.push(entry)
     puts.push(entry)
   }
-  for (const [entry, { value, revision }] of await readKeys(client, unread, request)) {
-    if (value !== undefined && layout.idIn(value) !== id) return undefined
-    conditions.push({ key: entry, revision })
-    if (value !== undefined && !hasTtl && puts.includes(entry)) puts.splice(puts.indexOf(entry), 1)
-  }
+  const value = text === undefined ? undefined : toValue(text)
+  const operations: BatchOperation[] = [
+    value === undefined ? { op: 'delete', key } : { op: 'put', key, value, ...ttlOptions(write) },
+  ]
+  const lifetime = entryTtl(ttl)
   for (const entry of [...deletes, ...releases]) operations.push({ op: 'delete', key: entry })
   for (const entry of puts) operations.push({ op: 'put', key: entry, value: id, ...lifetime })
-  const isCommitted = await catalog.commit(version, conditions, operations, request())
-  return isCommitted ? { existed: old !== undefined, text } : undefined
+  // A key can be both a condition and a write, and a character has up to three bytes.
+  const chars = operations.reduce((sum, each) => sum + 2 * each.key.length + id.length, 0)
+  const bytes = (value?.length ?? 0) + 3 * chars + 2 * operations.length * catalog.scope.namespace.length
+  return {
+    write,
+    written,
+    conditions,
+    operations,
+    unread,
+    kept,
+    keys: [key, ...claims.map((each) => each.key), ...releases],
+    bytes,
+  }
+}
+
+/** Announces a write that will wait for its turn. */
+export function enqueue(catalog: Catalog, { state }: TxSource, write: Write): void {
+  const queue = state.queued.get(catalog) ?? []
+  state.queued.set(catalog, queue)
+  queue.push(write)
+}
+
+/**
+ * Fills the transaction's cache with the keys that these writes will read, in three requests at most. A key that they turn
+ * out not to need would count against the transaction's limits, so only a lone write guesses that it will go ahead.
+ */
+async function readAhead(catalog: Catalog, { tx, hooks, state }: TxSource, writes: readonly Write[]): Promise<void> {
+  const { layout } = catalog
+  const unique = catalog.latest.indexes.filter((index) => index.unique)
+  const entriesOf = async (write: Write, old: Uint8Array | undefined): Promise<string[]> => {
+    if (unique.length === 0 || (old !== undefined && write.kind === 'create')) return []
+    // The write itself reports the error.
+    const text = needsRecord(write)
+      ? undefined
+      : await Promise.try(write.next, old, catalog.bindingOf(catalog.latest)).catch(() => undefined)
+    return [parseRecord(old), parseExact(text)].flatMap((record) =>
+      unique.flatMap((index) => layout.keysOf(index, write.id, record)),
+    )
+  }
+  const keys = writes.map(({ id }) => layout.record(id))
+  const [first] = writes
+  if (writes.length === 1 && first !== undefined) {
+    await tx.getMany([layout.definition, ...keys, ...(state.hasCollided ? [] : await entriesOf(first, undefined))])
+    return
+  }
+  const [, ...olds] = await tx.getMany([layout.definition, ...keys])
+  const entries = new Set<string>()
+  for (const [i, write] of writes.entries()) for (const key of await entriesOf(write, olds[i])) entries.add(key)
+  await tx.getMany([...entries].slice(0, LIMITS.batchOpsMax))
+  const ids = writes.flatMap(({ id, keepsTtl }, i) =>
+    keepsTtl && olds[i] !== undefined && !state.ttls.has(absoluteKey(catalog, id)) ? [id] : [],
+  )
+  const records = await catalog.readRecords(ids, hooks.requestOptions())
+  for (const [i, id] of ids.entries()) state.ttls.set(absoluteKey(catalog, id), records[i]?.expiresIn)
+}
+
+function absoluteKey({ scope, layout }: Catalog, id: string): string {
+  return bytesToLatin1(scope.namespace) + toKey(layout.record(id))
 }
 
 /** Buffers nothing unless the write succeeds. The caller must hold the transaction's turn. */
-export async function writeIn(catalog: Catalog, { tx, hooks, state }: TxSource, write: Write): Promise<Written> {
+export async function writeIn(catalog: Catalog, source: TxSource, write: Write): Promise<Written> {
+  const { tx, hooks, state } = source
   const { client, layout } = catalog
   const { id, kind } = write
   const key = layout.record(id)
+  const queue = state.queued.get(catalog) ?? []
+  const ahead = queue[0] === write ? queue.splice(0, LIMITS.batchOpsMax - 1) : []
+  const isIdle = (record: Uint8Array | undefined): boolean =>
+    record === undefined && needsRecord(write) && !write.ifRevision
+  if (!catalog.isRegistered && needsRecord(write) && isIdle(await tx.get(key))) return NOTHING
   // Registration commits on its own, because an exclusive lock on the definition would block every writer.
   await catalog.forWrites(hooks.requestOptions)
+  if (ahead.length > 0) await readAhead(catalog, source, ahead)
   const [stored, old] = await tx.getMany([layout.definition, key])
+  // `Tx` reads no revision or TTL. A write since the transactional read would fail the commit, so these are that record's.
+  const readAgain = (): Promise<Stored | undefined> => client.getEntry(key, hooks.requestOptions())
+  if (write.ifRevision !== undefined) checkRevision(layout, write, await readAgain())
+  if (old === undefined && needsRecord(write)) return NOTHING
   const definition = catalog.decode(stored)
   if (!catalog.isComplete(definition)) {
     await catalog.register(hooks.requestOptions)
@@ -156,24 +327,27 @@ export async function writeIn(catalog: Catalog, { tx, hooks, state }: TxSource, 
     const message = `the definition of the collection ${layout.name} changed during the transaction`
     throw new FlotillaError({ code: 'TRANSACTION_CONFLICT', message, outcome: 'none', retryable: true })
   }
-  if (old === undefined && (kind === 'update' || kind === 'del')) return NOTHING
-  if (old !== undefined && kind === 'create') throw recordExists(layout, id)
-  const text = await write.next(old, definition.indexes)
+  if (old !== undefined && kind === 'create') {
+    state.hasCollided = true
+    throw recordExists(layout, id)
+  }
+  const text = await write.next(old, catalog.bindingOf(definition))
+  if (text === undefined && kind !== 'del') return { existed: true, text }
   const value = text === undefined ? undefined : toValue(text)
-  const changes = entryChanges(layout, definition.indexes, id, old, text)
-  const absolute = bytesToLatin1(catalog.scope.namespace) + toKey(key)
-  // `Tx` cannot read a TTL. A write since the transactional read would fail the commit, so this is that record's TTL.
+  const changes = entryChanges(catalog, definition.indexes, id, old, text)
+  const absolute = absoluteKey(catalog, id)
   const oldTtl = async (): Promise<number | undefined> =>
-    state.ttls.has(absolute)
-      ? state.ttls.get(absolute)
-      : (await client.getEntry(key, hooks.requestOptions()))?.expiresIn
-  await resolveUnique(layout, tx, id, changes, oldTtl)
+    state.ttls.has(absolute) ? state.ttls.get(absolute) : (await readAgain())?.expiresIn
+  await resolveUnique(catalog, tx, id, changes, oldTtl)
   const ttl = write.keepsTtl && old !== undefined ? await oldTtl() : write.ttl
   try {
     if (value === undefined) tx.del(key)
     else tx.put(key, value, ttlOptions(write))
     for (const entry of changes.deletes) tx.del(entry)
     for (const entry of changes.puts) tx.put(entry, id, entryTtl(ttl))
+    const names = [...new Set(changes.abandoned.map(({ name }) => name))]
+    if (names.length > 0) tx.put(layout.definition, definitionText(withoutIndexes(definition, names)))
+    for (const index of changes.abandoned) tx.del(layout.progressOf(index))
   } catch (error) {
     // The transaction has exceeded a limit. It must not commit a part of this write, even if the caller goes on.
     hooks.defer(Promise.reject(error))
@@ -188,13 +362,14 @@ export async function writeIn(catalog: Catalog, { tx, hooks, state }: TxSource, 
  * unchanged. An overdue record has no such right: an outage may have delayed its expiry beyond that of its entry.
  */
 async function resolveUnique(
-  layout: Layout,
+  catalog: Catalog,
   tx: Tx,
   id: string,
   changes: EntryChanges,
   oldTtl: () => Promise<number | undefined>,
 ): Promise<void> {
-  const { puts, deletes, claims, releases } = changes
+  const { layout } = catalog
+  const { puts, deletes, claims, releases, abandoned } = changes
   if (claims.length + releases.length === 0) return
   const values = await tx.getMany([...claims.map(({ key }) => key), ...releases])
   const holders = values.map((value) => value && layout.idIn(value))
@@ -204,33 +379,40 @@ async function resolveUnique(
     const isHeld =
       holder !== undefined &&
       holder !== id &&
-      layout.entry(index, holder, parseRecord(await tx.get(layout.record(holder)))) === key
+      layout.keysOf(index, holder, parseRecord(await tx.get(layout.record(holder)))).includes(key)
     if (!isHeld) puts.push(key)
-    else if (!isUnchanged || (await oldTtl()) === 0) throw valueTaken(layout, index, holder)
+    else if (!isUnchanged || (await oldTtl()) === 0) {
+      if (catalog.isBinding(index)) throw valueTaken(layout, index, holder)
+      abandoned.push(index)
+    }
   }
 }
 
-/** Throws if the new record cannot be indexed, unless the fields of that index are unchanged. */
+/** Throws if the new record cannot be indexed, unless the old one could not either, and has the same fields. */
 export function entryChanges(
-  layout: Layout,
+  catalog: Catalog,
   indexes: readonly Index[],
   id: string,
   oldBytes: Uint8Array | undefined,
   newText: string | undefined,
 ): EntryChanges {
-  const changes: EntryChanges = { puts: [], deletes: [], claims: [], releases: [] }
+  const changes: EntryChanges = { puts: [], deletes: [], claims: [], releases: [], abandoned: [] }
   if (indexes.length === 0) return changes
-  const old = parseRecord(oldBytes)
-  const next: unknown = newText === undefined ? undefined : JSON.parse(newText)
-  for (const index of indexes) {
-    const before = layout.entry(index, id, old)
-    const after = layout.entry(index, id, next)
-    if (typeof after === 'object' && fieldsText(index, old) !== fieldsText(index, next)) throw after
-    if (typeof before === 'string' && before !== after) (index.unique ? changes.releases : changes.deletes).push(before)
-    if (typeof after !== 'string') continue
+  const [old, next] = [recordText(oldBytes), newText].map(parseExact)
+  if (next === undefined && newText !== undefined) throw invalidArgument('a record must not be nested so deeply')
+  const [befores = [], afters = []] = [old, next].map((record) => catalog.layout.entriesOf(indexes, id, record))
+  for (const [i, index] of indexes.entries()) {
+    const [before = [], after = []] = [befores[i], afters[i]]
+    if (!Array.isArray(after) && (Array.isArray(before) || fieldsText(index, old) !== fieldsText(index, next))) {
+      if (catalog.isBinding(index)) throw after
+      changes.abandoned.push(index)
+    }
+    const [had = [], has = []] = [before, after].map((entries) => (Array.isArray(entries) ? entries : []))
+    for (const key of had) if (!has.includes(key)) (index.unique ? changes.releases : changes.deletes).push(key)
     // An unchanged entry is written too, because it may be missing or need another TTL.
-    if (index.unique) changes.claims.push({ index, key: after, isUnchanged: before === after })
-    else changes.puts.push(after)
+    for (const key of has)
+      if (index.unique) changes.claims.push({ index, key, isUnchanged: had.includes(key) })
+      else changes.puts.push(key)
   }
   return changes
 }
@@ -264,10 +446,17 @@ function ttlOptions({ ttl, keepsTtl }: Write): { readonly ttl?: number; readonly
 }
 
 function fieldsText({ fields }: Index, record: unknown): string {
-  return JSON.stringify(fields.map((field) => fieldOf(record, field)))
+  return JSON.stringify(isJsonObject(record) ? fields.map((field) => fieldOf(record, field)) : { record })
 }
 
 const PRECONDITION_FAILED = { code: 'PRECONDITION_FAILED', outcome: 'none', retryable: false } as const
+
+function checkRevision({ name }: Layout, { id, ifRevision }: Write, old: Stored | undefined): void {
+  if (ifRevision === undefined || ifRevision === (old?.revision ?? 0)) return
+  const message = old === undefined ? 'the record does not exist' : `the record is at revision ${old.revision}`
+  const details = { collection: name, ids: [id] }
+  throw new FlotillaError({ ...PRECONDITION_FAILED, message, revision: old?.revision ?? null, details })
+}
 
 function recordExists({ name }: Layout, id: string): FlotillaError {
   const message = `the collection ${name} already has a record with this id`

@@ -57,7 +57,7 @@ collectionTest('a build resumes after the id in its stored progress', async ({ d
   await db.put('things/_ix/definition', `{"format":1,"indexes":[${index}],"dropped":["old"]}`)
   await db.put('things/_ix/build/n/g', '{"after":"a","done":1}')
   for (const id of ['a', 'b']) await db.put(`things/id/${id}`, '{"n":0}')
-  await new Collection(db, 'things').build()
+  await new Collection(db, 'things', { indexes: { n: { fields: ['n'] } } }).build()
   assert.deepEqual(
     (await dump(db, 'things/_ix/')).map(([key, value]) => [key, value]),
     [
@@ -91,7 +91,7 @@ test('entries are printable text that sorts by the fields, and then by id', asyn
     // Each string also occurs as the prefix of a longer one.
     const longer = firsts.flatMap((a) => (typeof a === 'string' ? [a + ids[0]] : []))
     const rows = [...firsts, ...longer].flatMap((a) => seconds.flatMap((b) => ids.map((each) => [a, b, each] as const)))
-    const keys = rows.sort(compareTuples).map(([a, b, each]) => layout.entry(index, each, { a, b }) as string)
+    const keys = rows.sort(compareTuples).map(([a, b, each]) => layout.keysOf(index, each, { a, b })[0] as string)
     for (const [i, key] of keys.entries()) {
       assert.doesNotMatch(key, /[\p{Cc}\p{Cs} ]/u)
       if (i === 0) continue

@@ -131,7 +131,7 @@ collectionTest('a definition that is malformed or newer stops writes', async ({ 
   for (const definition of [
     '{',
     '{"format":1,"indexes":[{}],"dropped":[]}',
-    '{"format":2,"indexes":[],"dropped":[]}',
+    '{"format":3,"indexes":[],"dropped":[]}',
   ]) {
     await db.put('users/_ix/definition', definition)
     await assert.rejects(users.put('a', user('b')), { code: 'INVALID_VALUE' })
@@ -472,9 +472,11 @@ collectionTest(
     )
     await assert.rejects(users.list({ index: 'team' }), NOT_READY)
     // Another process adds the name again before the old entries are deleted.
+    const [old] = await entriesOf(db, 'team')
     await users.build()
     await users.put('a', user('a', 1))
-    assert.equal((await users.check()).extra, 1)
+    assert.equal((await users.check()).extra, 0)
+    await db.put(String(old?.key), 'a')
     await operator.interleave(
       'scan',
       () => users.build(),

@@ -101,7 +101,8 @@ collectionTest('a field is a dotted path, and a Date stands for its ISO string',
     await visits.put(`d${day}`, { at: { place: { open: true }, time: new Date(day * 864e5) } })
   await visits.put('closed', { at: { place: { open: false }, time: new Date(9 * 864e5) } })
   await visits.put('none', { at: null })
-  await visits.put('flat', { 'at.place.open': true, 'at.time': 'x' } as never)
+  for (const flat of [{ 'at.time': 'x' }, { at: { 'place.open': true } }])
+    await assert.rejects(visits.put('flat', flat as never), { ...INVALID, message: /name with a dot/ })
   await assert.rejects(visits.put('list', { at: [{ time: 'x' }] } as never), INVALID)
   assert.deepEqual(idsOf(await visits.list({ index: 'time' })), ['closed', 'd1', 'd2', 'd3'])
   const bounds = { from: new Date(2 * 864e5), to: '1970-01-04T00:00:00.000Z' }
@@ -111,7 +112,8 @@ collectionTest('a field is a dotted path, and a Date stands for its ISO string',
 collectionTest('inherited properties are not fields, and values of different types are distinct', async ({ db }) => {
   const indexes = { own: { fields: ['constructor'], unique: true }, length: { fields: ['constructor.length'] } }
   const things = new Collection(db, 'things', { indexes })
-  for (const [i, value] of [{}, 'text', 7, null, []].entries()) await things.create(`none${i}`, value)
+  await things.create('none', {})
+  for (const value of ['{}', 7, null, []]) await assert.rejects(things.create('other', value), /must be an object/)
   const values = [1, '1', true, 'true', '', 0, false]
   for (const [i, value] of values.entries()) await things.create(String(i), { constructor: value })
   for (const [i, value] of values.entries())
@@ -139,13 +141,17 @@ collectionTest('malformed queries are rejected before any request', async ({ spa
       index: 'team',
       where,
     })),
-    ...[undefined, null, Number.NaN, {}, [], 1n, new Date(Number.NaN)].map((team) => ({
+    ...[undefined, null, Number.NaN, {}, [], 2n ** 53n + 1n, new Date(Number.NaN)].map((team) => ({
       index: 'team',
       where: { team },
     })),
     { index: 'team', where: { team: 'red', age: undefined } },
     { index: 'team', where: { team: 'red', age: 1 }, from: 'a' },
     { ...RED, to: null },
+    { startsWith: 1 },
+    { startsWith: 'a', to: 'b' },
+    { index: 'team', where: { team: 'red', age: 1 }, startsWith: '' },
+    { onInvalid: 'ignore' },
   ]
   const finds = [
     ['team', { team: 'red', age: 30 }],
@@ -187,7 +193,7 @@ collectionTest('a malformed cursor, or one from another query, is rejected', asy
   ]
   for (const query of others) await assert.rejects(users.list({ ...query, cursor }), rejected, JSON.stringify(query))
   for (const twin of twins) await assert.rejects(twin.list({ ...RED, cursor }), rejected)
-  for (const bad of ['', 'A', '!', '____', null, 7, cursor.slice(0, -2), `${cursor}AAAA`, `AAAA${cursor}`])
+  for (const bad of ['', 'A', '!', '____', 7, cursor.slice(0, -2), `${cursor}AAAA`, `AAAA${cursor}`])
     await assert.rejects(users.list({ ...RED, cursor: bad as never }), rejected, String(bad))
 })
 

@@ -1,0 +1,165 @@
+/** Validates a query, and turns it into a range of keys. A cursor is a position in that range. */
+import { bytesToLatin1, isDate, utf8Decode, utf8Encode } from '../../base/index.ts'
+import { base64, bytesOf, invalidArgument } from '../../client/index.ts'
+import type { Catalog, Declaration } from './definition.ts'
+import { encodeField } from './layout.ts'
+
+const CHECKSUM_CHARS = 7
+const SHOWN_CHARS_MAX = 50
+
+export interface Query {
+  readonly index?: string | undefined
+  readonly where?: unknown
+  readonly from?: unknown
+  readonly to?: unknown
+  readonly startsWith?: unknown
+  readonly reverse?: boolean | undefined
+  readonly limit?: number | undefined
+  readonly cursor?: string | null | undefined
+  readonly onInvalid?: unknown
+}
+
+/** The keys that a query selects, relative to the prefix of its index or of the records. */
+export interface Range {
+  readonly fixed: string
+  /** These three follow `fixed`. `after` is the position of the cursor. */
+  readonly from: string | undefined
+  readonly to: string | undefined
+  readonly after: string | undefined
+  readonly reverse: boolean
+  /** Identifies the query in the checksum of its cursors. */
+  readonly identity: string
+}
+
+export function idRange(catalog: Catalog, query: Query): Range {
+  const { where, from = '\0', to } = query
+  if (where !== undefined) throw invalidArgument('where requires an index; without one, from and to bound the ids')
+  if (typeof from !== 'string' || (to !== undefined && typeof to !== 'string'))
+    throw invalidArgument('without an index, from and to are ids, and must be strings')
+  const start = startOf(query)
+  return toRange(catalog, query, [], start ?? '', start ? undefined : from || '\0', to)
+}
+
+export function indexRange(catalog: Catalog, index: Declaration, query: Query): Range {
+  const values = query.where === undefined ? [] : fixedFields(index, query.where)
+  const start = startOf(query)
+  if (values.length === index.fields.length && (query.from ?? query.to ?? start) !== undefined)
+    throw invalidArgument(
+      `from, to and startsWith bound the field after those of where, but where has every field of ${index.name}`,
+    )
+  const [from, to] = (['from', 'to'] as const).map((name) =>
+    query[name] === undefined ? undefined : encodeArgument(index, name, query[name]),
+  )
+  if (start !== undefined) values.push(encodeField(start, index).slice(0, -1))
+  return toRange(catalog, query, [index.name, ...index.fields], values.join(''), from, to)
+}
+
+function startOf({ startsWith, from, to }: Query): string | undefined {
+  if (startsWith === undefined) return undefined
+  if (typeof startsWith !== 'string' || !startsWith.isWellFormed())
+    throw invalidArgument('startsWith must be a string of valid Unicode')
+  if (from !== undefined || to !== undefined) throw invalidArgument('startsWith cannot be combined with from or to')
+  return startsWith
+}
+
+function toRange(
+  { scope, layout }: Catalog,
+  { reverse = false, cursor }: Query,
+  order: readonly string[],
+  fixed: string,
+  from: string | undefined,
+  to: string | undefined,
+): Range {
+  if (typeof reverse !== 'boolean') throw invalidArgument('reverse must be true or false')
+  const identity = JSON.stringify([bytesToLatin1(scope.namespace), layout.name, order, fixed, from, to, reverse])
+  const range = { fixed, from, to, reverse, identity }
+  return { ...range, after: cursor === undefined || cursor === null ? undefined : positionOf(cursor, range) }
+}
+
+/** `position` follows `fixed` in the last key of a page. */
+export function toCursor({ identity }: Range, position: string): string {
+  const text = base64(utf8Encode(checksum(identity, position) + position))
+  return text.replaceAll('+', '-').replaceAll('/', '_').replace(/=+$/, '')
+}
+
+/** The checksum detects mistakes. A forged cursor is confined by the query's own prefix and bounds. */
+function positionOf(cursor: unknown, range: Omit<Range, 'after'>): string {
+  const isEncoded = typeof cursor === 'string' && /^[\w-]+$/.test(cursor) && cursor.length % 4 !== 1
+  const text = (isEncoded && utf8Decode(bytesOf(cursor.replaceAll('-', '+').replaceAll('_', '/'), 'base64'))) || ''
+  const position = text.slice(CHECKSUM_CHARS)
+  if (isInside(range, position) && text.startsWith(checksum(range.identity, position))) return position
+  throw invalidArgument(
+    'cursor must come from a page of the same query, with the same index, where, from, to, startsWith and reverse',
+    'omit cursor for the first page',
+  )
+}
+
+/** Whether a query meets `key` before any other of these keys, on whichever page. */
+export function comesFirst(base: string, range: Range, key: string, keys: readonly string[]): boolean {
+  const prefix = base + range.fixed
+  return !keys.some(
+    (other) =>
+      other.startsWith(prefix) &&
+      isInside(range, other.slice(prefix.length)) &&
+      (range.reverse ? isBefore(key, other) : isBefore(other, key)),
+  )
+}
+
+function isInside({ from, to }: Pick<Range, 'from' | 'to'>, position: string): boolean {
+  return (from === undefined || !isBefore(position, from)) && (to === undefined || isBefore(position, to))
+}
+
+/** Keys sort by their UTF-8 bytes, and strings by UTF-16 code units. */
+function isBefore(one: string, other: string): boolean {
+  return bytesToLatin1(utf8Encode(one)) < bytesToLatin1(utf8Encode(other))
+}
+
+/** FNV-1a. */
+function checksum(identity: string, position: string): string {
+  const text = identity + position
+  let hash = 0x811c9dc5
+  for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)
+  return (hash >>> 0).toString(36).padStart(CHECKSUM_CHARS, '0')
+}
+
+export function boundsOf(base: string, { fixed, from, to, after, reverse }: Range) {
+  const prefix = base + fixed
+  const start = after === undefined || reverse ? from : `${after}\0`
+  const end = after === undefined || !reverse ? to : after
+  return {
+    prefix,
+    reverse,
+    ...(start !== undefined && { start: prefix + start }),
+    ...(end !== undefined && { end: prefix + end }),
+  }
+}
+
+/** Encodes the fields of `where`, which must be the first fields of the index. */
+export function fixedFields(index: Declaration, where: unknown): string[] {
+  const { name, fields } = index
+  if (typeof where !== 'object' || where === null || Array.isArray(where) || Symbol.iterator in where || isDate(where))
+    throw invalidArgument(`the fields to match must be an object, such as { ${JSON.stringify(fields[0])}: value }`)
+  const given = Object.keys(where)
+  const unknown = given.find((field) => !fields.includes(field))
+  if (unknown !== undefined)
+    throw invalidArgument(
+      `the index ${name} has no field ${JSON.stringify(unknown.slice(0, SHOWN_CHARS_MAX))}; it has ${fields.join(', ')}`,
+    )
+  return fields.slice(0, given.length).map((field) => {
+    if (given.includes(field)) return encodeArgument(index, field, (where as Record<string, unknown>)[field])
+    throw invalidArgument(`where must have the first fields of the index ${name}, but skips ${field}`)
+  })
+}
+
+/** Rejects an undefined field, which would otherwise widen the query to other records. */
+function encodeArgument(index: Declaration, name: string, value: unknown): string {
+  if (isDate(value) && !Number.isNaN(value.getTime())) return encodeField(value.toISOString(), index)
+  if (typeof value === 'string' || typeof value === 'boolean' || (typeof value === 'number' && !Number.isNaN(value)))
+    return encodeField(value, index)
+  if (typeof value === 'bigint') {
+    if (String(Number(value)) === String(value)) return encodeField(Number(value), index)
+    throw invalidArgument(`${name} has more digits than an index can hold`, 'store and query such a number as a string')
+  }
+  const found = value === null || typeof value === 'number' ? value : isDate(value) ? 'an invalid Date' : typeof value
+  throw invalidArgument(`${name} must be a string, a number, a boolean or a Date, not ${found}`)
+}

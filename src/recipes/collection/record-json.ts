@@ -1,0 +1,65 @@
+/** Parses records. Other languages write numbers that a double cannot hold, so writers also need their digits. */
+import { utf8Decode } from '../../base/index.ts'
+
+export type JsonObject = Record<string, unknown>
+
+/** Also matches within some strings, which only costs time. */
+const NUMBER = /(?<=^|[:,[\s])-?\d[\d.eE+-]*(?=\s*(?:[,\]}]|$))/g
+
+/** Returns undefined if the record is absent or not UTF-8. */
+export function recordText(bytes: Uint8Array | undefined): string | undefined {
+  const text = bytes && utf8Decode(bytes)
+  return text?.startsWith('\ufeff') ? text.slice(1) : text
+}
+
+/** Parses a stored record. Returns undefined if it is absent or not JSON, and is therefore in no index. */
+export function parseRecord(bytes: Uint8Array | undefined): unknown {
+  return parse(recordText(bytes))
+}
+
+/** Like `parseRecord`, but each number that `JSON.stringify` would write differently is a `JSON.RawJSON`. */
+export function parseExact(text: string | undefined): unknown {
+  if (text === undefined || !hasLiterals(text)) return parse(text)
+  return parse(text, (_, value, { source = '' }) =>
+    typeof value === 'number' && String(value) !== source ? JSON.rawJSON(source) : value,
+  )
+}
+
+/** False if parsing and serialising the text would keep all of its numbers as they are written. */
+export function hasLiterals(text: string): boolean {
+  return text.match(NUMBER)?.some((source) => String(Number(source)) !== source) === true
+}
+
+function parse(
+  text: string | undefined,
+  reviver?: (name: string, value: unknown, context: { source?: string }) => unknown,
+): unknown {
+  try {
+    return text === undefined ? undefined : JSON.parse(text, reviver)
+  } catch {
+    return undefined
+  }
+}
+
+export function isJsonObject(value: unknown): value is JsonObject {
+  return typeof value === 'object' && value !== null && !Array.isArray(value) && !JSON.isRawJSON(value)
+}
+
+export function own(parent: unknown, name: string | number): unknown {
+  const hasField = typeof parent === 'object' && parent !== null && Object.hasOwn(parent, name)
+  return hasField ? (parent as JsonObject)[name] : undefined
+}
+
+export function mapFields(names: readonly string[], valueAt: (name: string) => unknown): JsonObject {
+  return Object.fromEntries(names.map((name) => [name, valueAt(name)]))
+}
+
+/** Follows a dotted path. An array on the way is returned, because an index cannot descend into one. */
+export function fieldOf(record: unknown, path: string): unknown {
+  let value = record
+  for (const name of path.includes('.') ? path.split('.') : [path]) {
+    value = isJsonObject(value) ? own(value, name) : undefined
+    if (Array.isArray(value)) break
+  }
+  return value
+}

@@ -1,0 +1,335 @@
+/** Records and indexes that other releases and other languages share. */
+import assert from 'node:assert/strict'
+import { z } from 'zod'
+import type { Client } from '../../../src/client/index.ts'
+import { TextCollection } from '../../../src/recipes/collection/index.ts'
+import { Collection } from '../../../src/recipes/index.ts'
+import {
+  assertClean,
+  collectionTest,
+  dump,
+  EMAIL,
+  INVALID,
+  idsOf,
+  NOT_READY,
+  putRaw,
+  TAKEN,
+  TEAM,
+  user,
+} from './fixture.ts'
+
+// biome-ignore lint/suspicious/noExplicitAny: these records have no fixed shape.
+type Json = any
+
+const storedText = (db: Client, id = '1') => db.text().get(`users/id/${id}`)
+
+collectionTest('an update keeps the digits of every number that it does not change', async ({ db }) => {
+  const post =
+    '{"guild":369553424691494913,"price":19.90,"ids":[1.0,9007199254740993,{"n":1,"id":1234567890123456789}],"n":1}'
+  const schema = z.object({ guild: z.number(), ids: z.array(z.any()), n: z.number() })
+  for (const users of [new Collection<Json>(db, 'users'), new Collection<Json>(db, 'users', { schema })]) {
+    await db.put('users/id/1', post)
+    await users.update('1', (old) => ({ ...old, n: 2 }))
+    assert.equal(await storedText(db), post.replace(/1}$/, '2}'))
+    await db.transact((tx) =>
+      users
+        .in(tx)
+        .update('1', (old) => ({ ...old, ids: [{ ...old.ids[2], n: 2 }, old.ids[1], old.ids[0], old.guild] })),
+    )
+    const ids = '[{"n":2,"id":1234567890123456789},9007199254740993,1.0,369553424691494913]'
+    assert.equal(await storedText(db), `{"guild":369553424691494913,"price":19.90,"ids":${ids},"n":2}`)
+  }
+})
+
+collectionTest('numbers that are equal as doubles stay apart, or the update is rejected', async ({ db }) => {
+  const users = new Collection<Json>(db, 'users')
+  await db.put('users/id/1', '{"ids":[9007199254740992,9007199254740993]}')
+  await users.update('1', ({ ids }) => ({ ids: [0, ...ids] }))
+  assert.equal(await storedText(db), '{"ids":[0,9007199254740992,9007199254740993]}')
+  await assert.rejects(
+    users.update('1', ({ ids }) => ({ ids: ids.toSpliced(1, 1) })),
+    { ...INVALID, message: /tell apart/ },
+  )
+})
+
+collectionTest('an index refuses an integer that it would round', async ({ db }) => {
+  const indexes = { n: { fields: ['n'], unique: true } } as const
+  const users = new Collection(db, 'users', { indexes })
+  await db.put('users/id/1', '{"n":9007199254740993}')
+  await assert.rejects(users.build(), { reason: 'invalid-record', message: /\["1"\].*more digits/ })
+  await users.del('1')
+  await users.build()
+  const texts = new TextCollection(db, 'users')
+  await texts.put('1', '{"n":9007199254740992}')
+  await assert.rejects(texts.put('2', '{"n":9007199254740993}'), { ...INVALID, message: /more digits/ })
+  await assert.rejects(texts.find('n', { n: 2n ** 53n + 1n }), INVALID)
+  assert.equal((await texts.find('n', { n: 2n ** 53n }))?.id, '1')
+  await texts.put('2', '{"n":1.0}')
+  await assert.rejects(users.put('3', { n: 1 }), TAKEN)
+})
+
+collectionTest('an update that may erase an unknown field of an element is rejected', async ({ db }) => {
+  const users = new Collection(db, 'users', { schema: z.object({ lines: z.array(z.object({ qty: z.number() })) }) })
+  const stored = '{"lines":[{"qty":1,"discount":5},{"qty":1},{"qty":3}]}'
+  await db.put('users/id/1', stored)
+  const changes = [(lines: Json) => lines[0].qty++, (lines: Json) => lines.shift()]
+  for (const change of changes) {
+    const update = users.update('1', (old) => {
+      change(old.lines)
+      return old
+    })
+    await assert.rejects(update, { ...INVALID, message: /lines\.0\.discount/ })
+  }
+  await users.update('1', ({ lines }) => ({ lines: lines.with(2, { qty: 4 }) }))
+  assert.equal(await storedText(db), stored.replace('3', '4'))
+})
+
+collectionTest('an update of a renamed field keeps the fields that the schema does not know', async ({ db }) => {
+  const renamed = z.object({ name: z.string() }).transform(({ name }) => ({ fullName: name }))
+  const users = new Collection(db, 'users', { schema: z.union([renamed, z.object({ fullName: z.string() })]) })
+  await db.put('users/id/1', '{"name":"a","newer":1}')
+  await users.update('1', () => ({ fullName: 'b' }))
+  assert.equal(await storedText(db), '{"newer":1,"fullName":"b"}')
+})
+
+collectionTest('an update must leave an object an object', async ({ db }) => {
+  const users = new Collection<Json>(db, 'users')
+  await users.put('1', { status: 'open' })
+  for (const result of ['paid', 1, null, [], new Date(0)])
+    await assert.rejects(
+      users.update('1', () => result),
+      { ...INVALID, message: /whole record/ },
+    )
+  await users.put('1', 1)
+  assert.equal(await users.update('1', (n) => n + 1), 2)
+})
+
+const NORMALISED = z.object({
+  email: z.string().toLowerCase(),
+  team: z.string().default('red'),
+  n: z.number().optional(),
+})
+const BY_EMAIL_AND_TEAM = { ...EMAIL, team: { fields: ['team'] } } as const
+
+collectionTest('build and check judge a record as the schema reads it', async ({ db }) => {
+  await putRaw(db, [
+    ['1', { email: 'Ada@x', team: 'red' }],
+    ['2', { email: 'bo@x', newer: 1 }],
+    ['3', { email: 'cy@x', team: 'blue' }],
+  ])
+  const users = new Collection(db, 'users', { schema: NORMALISED, indexes: BY_EMAIL_AND_TEAM })
+  await assert.rejects(users.build(), { reason: 'invalid-record', message: /\["1"\].*migrate\(\)/ })
+  const { invalid, unbuilt } = await users.rebuild()
+  assert.deepEqual(
+    [invalid.map(({ index, id }) => [index, id]), unbuilt],
+    [
+      [
+        ['email', '1'],
+        ['team', '2'],
+      ],
+      ['email', 'team'],
+    ],
+  )
+  assert.equal(await users.migrate(), 2)
+  await users.build()
+  await assertClean(users)
+  assert.deepEqual(idsOf(await users.list({ index: 'team', where: { team: 'red' } })), ['1', '2'])
+  await assert.rejects(users.create('4', { email: 'ADA@x' }), TAKEN)
+  assert.equal(await storedText(db, '2'), '{"email":"bo@x","newer":1,"team":"red"}')
+})
+
+collectionTest('an update stores the indexed fields as they read, and no others', async ({ db }) => {
+  const schema = NORMALISED.extend({ name: z.string().trim() })
+  const users = new Collection(db, 'users', { schema, indexes: BY_EMAIL_AND_TEAM })
+  await users.build()
+  await putRaw(db, [['1', { email: 'Ada@x', name: ' A' }]])
+  await users.update('1', (old) => ({ ...old, email: 'ada@x' }))
+  assert.equal(await storedText(db), '{"email":"ada@x","name":" A","team":"red"}')
+  assert.equal((await users.find('email', { email: 'ada@x' }))?.id, '1')
+})
+
+collectionTest('check reports an index whose default differs from that of the schema', async ({ db }) => {
+  const indexes = { team: { fields: ['team'], defaults: { team: 'blue' } } } as const
+  const users = new Collection(db, 'users', { schema: NORMALISED, indexes })
+  await users.put('1', { email: 'a', team: 'green' })
+  assert.match(String((await users.check()).invalid[0]?.message), /another default for team/)
+})
+
+for (const [problem, email] of [
+  ['a duplicate', 'a@x'],
+  ['an array', ['x']],
+] as const)
+  collectionTest(
+    `an index that was never ready yields to code that writes ${problem} without declaring it`,
+    async ({ db }) => {
+      const old = new Collection<Json>(db, 'users', { indexes: TEAM })
+      const newer = new Collection<Json>(db, 'users', { indexes: { ...TEAM, ...EMAIL } })
+      await old.putMany([
+        ['a', user('a')],
+        ['b', { ...user('b'), email }],
+      ])
+      await assert.rejects(newer.build(), { code: 'PRECONDITION_FAILED' })
+      await assert.rejects(newer.put('c', { email }))
+      await old.build()
+      await old.put('c', { ...user('c'), email })
+      assert.deepEqual(idsOf(await old.list({ index: 'team' })), ['a', 'b', 'c'])
+      await newer.del('b')
+      await assert.rejects(newer.build(), ({ details }: Json) => details.ids.includes('c'))
+      await old.del('c')
+      await newer.build()
+      await assertClean(newer)
+      await assert.rejects(old.put('c', { email }))
+    },
+  )
+
+collectionTest('a write that an index cannot take never lets a running build finish', async ({ db, spawn }) => {
+  const old = new Collection<Json>(db, 'users')
+  const process = spawn()
+  const newer = new Collection(process.db, 'users', { indexes: EMAIL })
+  let isAccepted = false
+  const write = async () => {
+    isAccepted = await old.put('0', { email: [] }).then(
+      () => true,
+      () => false,
+    )
+  }
+  const outcomes = new Set<boolean>()
+  await process.interleaveEverywhere(write, async () => {
+    await db.deleteRange({ prefix: 'users/' })
+    await putRaw(db, [['a', user('a')]])
+    isAccepted = false
+    const isBuilt = await newer.build().then(
+      () => true,
+      () => false,
+    )
+    assert.equal(isBuilt, !isAccepted)
+    if (isAccepted) await assert.rejects(newer.list({ index: 'email' }), NOT_READY)
+    outcomes.add(isBuilt)
+  })
+  assert.equal(outcomes.size, 2)
+})
+
+collectionTest('a record that fails the schema is named, listed by check, and can be skipped', async ({ db }) => {
+  const users = new Collection(db, 'users', {
+    schema: z.object({ team: z.string(), age: z.number().min(18) }),
+    indexes: TEAM,
+  })
+  await putRaw(db, [
+    ['a', user('a')],
+    ['b', user('b', 7)],
+    ['c', user('c')],
+  ])
+  await users.build()
+  const error = {
+    code: 'INVALID_VALUE',
+    reason: 'invalid-record',
+    hint: /migrate/,
+    details: { collection: 'users', ids: ['b'] },
+  }
+  const calls = [
+    () => users.get('b'),
+    () => users.getMany(['a', 'b']),
+    () => users.update('b', (old) => old),
+    () => users.list(),
+    () => users.count({ index: 'team' }),
+    () => Array.fromAsync(users.watch({ initial: true })),
+  ]
+  for (const call of calls) await assert.rejects(call(), error)
+  assert.deepEqual(
+    (await users.check()).invalid.map(({ index, id }) => [index, id]),
+    [[undefined, 'b']],
+  )
+  const query = { index: 'team', onInvalid: 'skip' } as const
+  const page = await users.list({ ...query, limit: 2 })
+  assert.deepEqual([idsOf(page), page.invalid], [['a'], ['b']])
+  assert.deepEqual(idsOf(await users.list({ ...query, cursor: page.cursor })), ['c'])
+  assert.deepEqual([await users.count(query), await users.count({ onInvalid: 'skip' })], [2, 2])
+  const seen: unknown[] = []
+  for await (const event of users.watch({ initial: true, previous: true, onInvalid: 'skip' })) {
+    if (event.type !== 'put') continue
+    seen.push([event.id, event.previous])
+    if (event.id === 'c') await users.migrate((stored) => (stored.age < 18 ? { ...stored, age: 18 } : undefined))
+    if (event.id === 'b') break
+  }
+  assert.deepEqual(seen, [
+    ['a', undefined],
+    ['c', undefined],
+    ['b', undefined],
+  ])
+})
+
+collectionTest('a time in a query takes the stored form, or is refused', async ({ db }) => {
+  const schema = z.object({ at: z.coerce.date(), day: z.iso.date(), ms: z.number() })
+  const indexes = { at: { fields: ['at'], unique: true }, day: { fields: ['day'] }, ms: { fields: ['ms'] } } as const
+  const events = new Collection(db, 'events', { schema, indexes })
+  for (const hour of ['09', '10', '11'])
+    await events.put(hour, { at: `2027-03-03T${hour}:00:00Z`, day: '2027-03-03', ms: 1 })
+  const ten = new Date('2027-03-03T10:00:00Z')
+  for (const time of [ten, ten.getTime(), '2027-03-03T10:00:00Z', '2027-03-03T12:00:00+02:00']) {
+    assert.deepEqual(idsOf(await events.list({ index: 'at', from: time })), ['10', '11'])
+    assert.equal(await events.count({ index: 'at', to: time }), 1)
+    assert.equal((await events.find('at', { at: time }))?.id, '10')
+  }
+  assert.deepEqual(idsOf(await new Collection(db, 'events').list({ index: 'at', from: '2027-03-03T10:00:00Z' })), [
+    '10',
+    '11',
+  ])
+  await assert.rejects(events.list({ index: 'day', from: ten }), { ...INVALID, message: /holds days/ })
+  await assert.rejects(events.list({ index: 'ms', from: ten as never }), { ...INVALID, message: /holds numbers/ })
+  assert.equal(await events.count({ index: 'day', where: { day: '2027-03-03' } }), 3)
+})
+
+collectionTest('a call that changes nothing does not bring back a deleted collection', async ({ db, users, spawn }) => {
+  await users.put('a', user('a'))
+  await db.deleteRange({ prefix: 'users/' })
+  for (const { users: each, db: client } of [{ users, db }, spawn()]) {
+    assert.deepEqual([await each.update('a', (old) => old), await each.del('a')], [undefined, false])
+    assert.equal(await client.transact((tx) => each.in(tx).del('a')), false)
+    assert.deepEqual([await each.migrate((old) => old), await each.putMany([]), await each.clear()], [0, 0, 0])
+  }
+  assert.deepEqual(await dump(db), [])
+})
+
+collectionTest('a conflict names a write that bypasses the transaction', async ({ db, users }) => {
+  await users.put('a', user('a'))
+  const mistake = db.transact(
+    async (tx) => {
+      await users.in(tx).getMany(['a', 'b'])
+      await users.update('a', (old) => ({ ...old, age: Number(old.age) + 1 }))
+    },
+    { attempts: 3 },
+  )
+  await assert.rejects(mistake, { code: 'TRANSACTION_CONFLICT', message: /its own writes/, hint: /without \.in\(tx\)/ })
+  assert.equal((await users.get('a'))?.age, 33)
+})
+
+collectionTest('text passes through unchanged, and a revision guards a write', async ({ db, users }) => {
+  await users.put('a', user('a'))
+  const texts = new TextCollection(db, 'users')
+  const text = '{ "email": "b@x", "n": 19.90 }'
+  await texts.put('b', text, { ifRevision: 0, ttl: 1_000 })
+  const { revision = 0 } = (await texts.get('b')) ?? {}
+  assert.deepEqual(await texts.find('email', { email: 'b@x' }), { id: 'b', value: text })
+  const stale = { code: 'PRECONDITION_FAILED', revision }
+  await assert.rejects(texts.put('b', '{}', { ifRevision: 0 }), stale)
+  await assert.rejects(texts.del('b', { ifRevision: revision + 1 }), stale)
+  await assert.rejects(texts.del('c', { ifRevision: 1 }), { ...stale, revision: null })
+  await texts.put('b', '{}', { ifRevision: revision, keepTtl: true })
+  assert.ok(Number((await texts.get('b'))?.expiresIn) > 900)
+  await assertClean(users)
+})
+
+collectionTest('a revision is checked again after a conflict', async ({ db, users, spawn }) => {
+  await users.put('a', user('a'))
+  const process = spawn()
+  const texts = new TextCollection(process.db, 'users')
+  await texts.put('b', '{}')
+  const { revision: ifRevision = 0 } = (await texts.get('a')) ?? {}
+  const put = process.interleave(
+    'txn',
+    () => users.put('a', user('z')),
+    () => texts.put('a', '{}', { ifRevision }),
+  )
+  await assert.rejects(put, { code: 'PRECONDITION_FAILED' })
+  assert.deepEqual(await db.json().get('users/id/a'), user('z'))
+})
