@@ -10,7 +10,7 @@ import { poll } from '../../../tools/dev/cluster/poll.ts'
 import { TestCluster, WAIT_MS } from '../../support/cluster/test-cluster.ts'
 import { scaled } from '../../support/scale.ts'
 import { TEST_SEED } from '../../support/seed.ts'
-import { allPages, assertClean, EMAIL, INDEXES, numbered, Process, type User, type Users } from './fixture.ts'
+import { allPages, assertClean, EMAIL, INDEXES, numbered, Process, type User } from './fixture.ts'
 import { type Fields, select } from './model.ts'
 
 const WRITERS = 6
@@ -19,10 +19,17 @@ const IDS = numbered(16)
 const EMAILS = numbered(12)
 const SPLIT_KEYS = ['users/id/', 'users/_ix/e/team', 'users/id/u0008', 'users/_ix/e/']
 
-type Writer = Pick<Collection<User, typeof EMAIL>, 'create' | 'put' | 'update' | 'del' | 'in'>
+const TAGS = {
+  tags: { fields: ['tags', 'level'], multiEntry: true, ignoreCase: true, defaults: { level: 0 } },
+} as const
+const ALL = { ...INDEXES, ...TAGS } as const
+
+type Tagged = User & { readonly tags?: readonly string[]; readonly level?: number }
+type Users = Collection<Tagged, typeof ALL>
+type Writer = Pick<Collection<Tagged, typeof EMAIL>, 'create' | 'put' | 'update' | 'del' | 'in' | 'putMany' | 'migrate'>
 
 class Workload {
-  readonly counts = { written: 0, rejected: 0, snapshots: 0, teamLists: 0 }
+  readonly counts = { written: 0, rejected: 0, snapshots: 0, teamLists: 0, tagLists: 0 }
   isStopped = false
   /** The records that only one writer creates, and whose creation was acknowledged. */
   readonly acknowledged: string[] = []
@@ -72,14 +79,40 @@ class Workload {
       )
       this.counts[index === 'email' ? 'snapshots' : 'teamLists']++
     }
+    const query = { index: 'tags', startsWith: 'A', reverse: true } as const
+    const tagged = await Array.fromAsync(users.in(snapshot).scan(query)).catch((error) => {
+      if (error.reason !== 'index-not-ready') throw error
+    })
+    if (tagged === undefined) return
+    assert.deepEqual(tagged, select(records, { ...TAGS.tags, ...query }))
+    assert.equal(await users.in(snapshot).count(query), tagged.length)
+    if (tagged.length > 0) this.counts.tagLists++
   }
 }
 
 async function writeAny(db: Client, users: Writer, random: SeededRandom): Promise<unknown> {
   const [id = '', other = ''] = random.shuffled(IDS)
-  const value = { email: String(random.pick(EMAILS)), team: `t${random.below(3)}`, age: random.below(5) }
+  const value = {
+    email: String(random.pick(EMAILS)),
+    team: `t${random.below(3)}`,
+    age: random.below(5),
+    tags: random.sample(['a', 'A', 'Ab', 'b'], 400),
+    ...(random.chance(500) && { level: 1 }),
+  }
   const options = random.chance(400) ? { ttl: random.between(1, 3) } : {}
-  const roll = random.below(10)
+  const roll = random.below(12)
+  if (roll === 10)
+    return await users.putMany(
+      [
+        [id, value],
+        [other, { ...value, email: String(random.pick(EMAILS)) }],
+      ],
+      options,
+    )
+  if (roll === 11)
+    return await users.migrate((stored, each) =>
+      each === id || each === other ? { ...stored, tags: value.tags } : undefined,
+    )
   if (roll < 2) return await users.create(id, value, options)
   if (roll < 5) return await users.put(id, value, options)
   if (roll < 7) return await users.update(id, (old) => ({ ...old, age: value.age }), options)
@@ -113,20 +146,24 @@ async function split(cluster: TestCluster, key: string): Promise<void> {
 test('values stay unique and lists exact beside splits, power failures, TTLs and builds', () =>
   TestCluster.with({}, async (cluster) => {
     const random = new SeededRandom(TEST_SEED)
-    const spawn = (): Process => new Process(cluster.addRouter(), random.bits())
+    const spawn = (): { db: Client; users: Users } => {
+      const { db } = new Process(cluster.addRouter(), random.bits())
+      return { db, users: new Collection<Tagged, typeof ALL>(db, 'users', { indexes: ALL }) }
+    }
     const workload = new Workload()
     const [operator, auditor] = [spawn(), spawn()]
     await new Collection(operator.db, 'users', { indexes: EMAIL }).build()
     cluster.hub.faults = { delayMsMin: 1, delayMsMax: 8, lostPerMille: 2, repeatedPerMille: 5 }
     const loops = Array.from({ length: WRITERS }, (_, i) => {
       const { db, users } = spawn()
-      const old = new Collection<User, typeof EMAIL>(db, 'users', { indexes: EMAIL })
+      const old = new Collection<Tagged, typeof EMAIL>(db, 'users', { indexes: EMAIL })
       return workload.write(db, i === 0 ? (users as Writer) : old, random.fork(), `w${i}`)
     })
     const running = Promise.all([...loops, workload.audit(auditor.db, auditor.users)])
     const maintain = async (round: number): Promise<void> => {
       const options = { timeout: 60_000 }
       if (round % 4 === 2) await operator.users.dropIndex('team', options)
+      if (round % 4 === 3) await operator.users.dropIndex('tags', options)
       await operator.users.build(options)
       if (round % 4 === 1) await operator.users.rebuild(options)
       await assertClean({ check: () => operator.users.check(options) })
@@ -152,6 +189,9 @@ test('values stay unique and lists exact beside splits, power failures, TTLs and
     await cluster.settle(1 + SPLIT_KEYS.length)
     await workload.compareSnapshot(auditor.db, auditor.users)
     await assertClean(auditor.users)
-    const { written, rejected, snapshots, teamLists } = workload.counts
-    assert(written > 100 && rejected > 10 && snapshots > 5 && teamLists > 3, JSON.stringify(workload.counts))
+    const { written, rejected, snapshots, teamLists, tagLists } = workload.counts
+    assert(
+      written > 100 && rejected > 10 && snapshots > 5 && teamLists > 3 && tagLists > 3,
+      JSON.stringify(workload.counts),
+    )
   }))

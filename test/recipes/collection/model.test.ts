@@ -1,21 +1,27 @@
 /** Random writes, queries and maintenance by several processes, compared with a map of the records. */
 import assert from 'node:assert/strict'
+import { isDeepStrictEqual } from 'node:util'
 import { SeededRandom } from '../../../src/base/index.ts'
 import type { Client } from '../../../src/client/index.ts'
 import { Collection, type CollectionReader, type CollectionTx } from '../../../src/recipes/index.ts'
 import { scaled } from '../../support/scale.ts'
 import { TEST_SEED } from '../../support/seed.ts'
 import { allPages, assertClean, collectionTest } from './fixture.ts'
-import { compareTuples, type Fields, select, tupleOf } from './model.ts'
+import { compareTuples, type Fields, type Selection, select, tuplesOf } from './model.ts'
 
-const INDEXES: Record<string, { fields: string[]; unique?: boolean }> = {
+const INDEXES: Record<string, Selection & { unique?: boolean; multiEntry?: boolean }> = {
   a: { fields: ['a'], unique: true },
   bc: { fields: ['b', 'c'] },
   cba: { fields: ['c', 'b', 'a'] },
   cd: { fields: ['c', 'd'], unique: true },
+  bt: { fields: ['b', 't'], multiEntry: true, defaults: { b: 'A' } },
+  tc: { fields: ['t', 'c'], multiEntry: true, ignoreCase: true },
+  u: { fields: ['u'], unique: true, multiEntry: true, ignoreCase: true },
 }
 const IDS = ['a', 'a!', 'a/b', 'a\0', 'b', '#', '~', 'é', '\uffff', '😀']
 const VALUES = [false, true, -1, 0, 2.5, 10, '', 'a', 'a!', 'a!sa', '\uffff', '😀']
+const ELEMENTS = [...VALUES, 'A', 'A!', 'É', 'é', null]
+const STARTS = ['', 'a', 'A', 'a!', 'É', '😀']
 
 type Records = Map<string, Fields>
 
@@ -42,7 +48,9 @@ class Run {
     for (let step = 0; step < steps; step++) {
       const things = this.#pick(this.#processes)
       const roll = this.#random.below(100)
-      if (roll < 45) await this.#write(things, this.#records)
+      if (roll < 35) await this.#write(things, this.#records)
+      else if (roll < 41) await this.#putMany(things)
+      else if (roll < 45) await this.#migrate(things)
       else if (roll < 60) await this.#transact(things)
       else if (roll < 85) await this.#query(things, this.#records)
       else if (roll < 89) await this.#querySnapshot(things)
@@ -81,6 +89,37 @@ class Run {
     this.outcomes.add(`${kind} ${typeof expected === 'string' ? expected : 'ok'}`)
   }
 
+  async #putMany(things: Collection): Promise<void> {
+    const records = Array.from(
+      { length: this.#random.between(1, 8) },
+      () => [this.#pick(IDS), this.#fields(400)] as const,
+    )
+    await this.#compareBulk('putMany', things.putMany(records), records)
+  }
+
+  async #migrate(things: Collection): Promise<void> {
+    const fields = this.#fields(250)
+    const ids = this.#random.sample(IDS, 600)
+    const changed = select(this.#records, { fields: [] }).flatMap(({ id, value }) =>
+      ids.includes(id) && !isDeepStrictEqual(value, { ...value, ...fields })
+        ? [[id, { ...value, ...fields }] as const]
+        : [],
+    )
+    const migration = things.migrate((stored, id) => (ids.includes(id) ? { ...stored, ...fields } : undefined))
+    await this.#compareBulk('migrate', migration, changed)
+  }
+
+  async #compareBulk(
+    kind: string,
+    call: Promise<number>,
+    writes: readonly (readonly [string, Fields])[],
+  ): Promise<void> {
+    const refused = writes.find(([id, next]) => isTaken(this.#records, id, next) || !this.#records.set(id, next))
+    const result = await call.catch((error) => [error.reason, error.details?.ids[0]])
+    assert.deepEqual(result, refused === undefined ? writes.length : ['unique-violation', refused[0]], kind)
+    this.outcomes.add(`${kind} ${refused === undefined ? 'ok' : 'unique-violation'}`)
+  }
+
   async #transact(things: Collection): Promise<void> {
     const rollback = new Error('rolled back')
     let draft = this.#records
@@ -99,26 +138,31 @@ class Run {
 
   async #query(things: CollectionReader<unknown>, records: Records): Promise<void> {
     const index = this.#pick([undefined, ...Object.keys(INDEXES)])
-    const { fields = [], unique = false } = INDEXES[index ?? ''] ?? {}
+    const definition = INDEXES[index ?? ''] ?? { fields: [] }
+    const { fields, unique = false } = definition
     const sample = this.#random.pick([...records.values()])
     const fixed = fields
       .slice(0, this.#random.between(0, fields.length))
-      .map((name) => sample?.[name] ?? this.#pick(VALUES))
+      .map((name) => [sample?.[name]].flat()[0] ?? this.#pick(VALUES))
     const where = Object.fromEntries(fixed.map((value, i) => [fields[i], value]))
     const isBounded = index === undefined || fixed.length < fields.length
     const bound = () =>
       isBounded && this.#random.chance(300) ? this.#pick(index === undefined ? IDS : VALUES) : undefined
-    const range = { from: bound(), to: bound(), reverse: this.#random.chance(500) }
+    const bounds =
+      isBounded && this.#random.chance(250) ? { startsWith: this.#pick(STARTS) } : { from: bound(), to: bound() }
+    const range = { ...bounds, reverse: this.#random.chance(500) }
     const limit = this.#random.between(2, 5)
-    const query = { ...(index !== undefined && { index, where }), ...range, limit }
-    const expected = select(records, { fields, fixed, ...range })
-    const pages = await allPages((cursor) => things.list({ ...query, cursor } as never))
+    const query = { ...(index !== undefined && { index, where }), ...range }
+    const expected = select(records, { ...definition, fixed, ...range })
+    const pages = await allPages((cursor) => things.list({ ...query, limit, cursor } as never))
     assert.deepEqual(
       pages.flatMap(({ items }) => items),
       expected,
       JSON.stringify(query),
     )
     assert.equal(pages.length, Math.max(1, Math.ceil(expected.length / limit)))
+    if (this.#random.chance(500)) assert.equal(await things.count(query as never), expected.length)
+    else assert.deepEqual(await Array.fromAsync(things.scan(query as never)), expected)
     if (pages.length > 1) this.outcomes.add('paged')
     if (unique && !isBounded) assert.deepEqual(await things.find(String(index), where), expected[0])
   }
@@ -157,9 +201,13 @@ class Run {
   }
 
   #fields(perMille: number): Fields {
-    const names = this.#random.sample(['a', 'b', 'c', 'd'], perMille)
+    const elements = (most: number) => Array.from({ length: this.#random.below(most + 1) }, () => this.#pick(ELEMENTS))
+    const valueFor = (name: string): Fields[string] => {
+      if (name !== 't' && name !== 'u') return this.#pick([null, ...(name === 'a' ? VALUES : VALUES.slice(5, 9))])
+      return this.#random.chance(200) ? this.#pick(ELEMENTS) : elements(name === 't' ? 5 : 2)
+    }
     return Object.fromEntries(
-      names.map((name) => [name, this.#pick([null, ...(name === 'a' ? VALUES : VALUES.slice(5, 9))])]),
+      this.#random.sample(['a', 'b', 'c', 'd', 't', 'u'], perMille).map((name) => [name, valueFor(name)]),
     )
   }
 
@@ -169,18 +217,19 @@ class Run {
 }
 
 function isTaken(records: Records, id: string, next: Fields): boolean {
-  return Object.values(INDEXES).some(({ fields, unique }) => {
-    const tuple = unique && tupleOf(next, fields)
-    return (
-      tuple &&
-      [...records].some(([other, value]) => other !== id && compareTuples(tupleOf(value, fields) ?? [], tuple) === 0)
-    )
+  const others = [...records].filter(([other]) => other !== id)
+  return Object.values(INDEXES).some((index) => {
+    const taken = index.unique ? others.flatMap(([, value]) => tuplesOf(value, index)) : []
+    return tuplesOf(next, index).some((tuple) => taken.some((each) => compareTuples(each, tuple) === 0))
   })
 }
 
 collectionTest('a collection answers as its model does', async ({ db }) => {
   const run = new Run(db.namespace('model/'))
   await run.run(scaled(800))
-  const writes = ['create', 'put', 'update'].flatMap((kind) => [`${kind} ok`, `${kind} unique-violation`])
+  const writes = ['create', 'put', 'update', 'putMany', 'migrate'].flatMap((kind) => [
+    `${kind} ok`,
+    `${kind} unique-violation`,
+  ])
   assert.deepEqual(run.outcomes, new Set([...writes, 'create record-exists', 'del ok', 'paged']))
 })

@@ -1,11 +1,14 @@
 /** What a collection must answer, computed from its records alone. */
 type Scalar = boolean | number | string
 
-export type Fields = Readonly<Record<string, Scalar | null | undefined>>
+export type Fields = Readonly<Record<string, Scalar | readonly (Scalar | null)[] | null | undefined>>
 
 export interface Selection {
   /** Empty for the order of ids. */
   readonly fields: readonly string[]
+  readonly ignoreCase?: boolean
+  readonly defaults?: Readonly<Record<string, Scalar>>
+  readonly startsWith?: string | undefined
   readonly fixed?: readonly Scalar[]
   readonly from?: Scalar | undefined
   readonly to?: Scalar | undefined
@@ -28,23 +31,42 @@ export function compareTuples(a: readonly Scalar[], b: readonly Scalar[]): numbe
   return Math.sign(a.length - b.length)
 }
 
-/** Returns undefined if the record is not in an index of these fields. */
-export function tupleOf(record: Fields, fields: readonly string[]): Scalar[] | undefined {
-  const values = fields.flatMap((field) => record[field] ?? [])
-  return values.length === fields.length ? values : undefined
+/** The tests use no letter whose lower case differs from its folding. */
+function folded(value: Scalar, { ignoreCase }: Selection): Scalar {
+  return ignoreCase && typeof value === 'string' ? value.toLowerCase() : value
+}
+
+/** The combinations of values with which the record is in the index. */
+export function tuplesOf(record: Fields, index: Selection): Scalar[][] {
+  let tuples: Scalar[][] = [[]]
+  for (const field of index.fields) {
+    const values = [record[field] === undefined ? index.defaults?.[field] : record[field]].flat()
+    tuples = tuples.flatMap((tuple) =>
+      values.flatMap((value) => (value === undefined || value === null ? [] : [[...tuple, folded(value, index)]])),
+    )
+  }
+  return tuples
 }
 
 export function select<Value extends Fields>(
   records: ReadonlyMap<string, Value>,
-  { fields, fixed = [], from, to, reverse = false }: Selection,
+  selection: Selection,
 ): { id: string; value: Value }[] {
-  const rows = [...records].flatMap(([id, value]) => {
-    const tuple = tupleOf(value, fields)
-    if (tuple === undefined || compareTuples(tuple.slice(0, fixed.length), fixed) !== 0) return []
-    const next = tuple[fixed.length] ?? id
-    if ((from !== undefined && compareScalars(next, from) < 0) || (to !== undefined && compareScalars(next, to) >= 0))
-      return []
-    return [{ order: [...tuple, id], item: { id, value } }]
-  })
-  return rows.sort((a, b) => (reverse ? -1 : 1) * compareTuples(a.order, b.order)).map(({ item }) => item)
+  const fixed = (selection.fixed ?? []).map((value) => folded(value, selection))
+  const [from, to, start] = [selection.from, selection.to, selection.startsWith].map((value) =>
+    value === undefined ? value : folded(value, selection),
+  )
+  const rows = [...records].flatMap(([id, value]) =>
+    tuplesOf(value, selection).flatMap((tuple) => {
+      const next = tuple[fixed.length] ?? id
+      if (compareTuples(tuple.slice(0, fixed.length), fixed) !== 0) return []
+      if ((from !== undefined && compareScalars(next, from) < 0) || (to !== undefined && compareScalars(next, to) >= 0))
+        return []
+      if (start !== undefined && !(typeof next === 'string' && next.startsWith(String(start)))) return []
+      return [{ order: [...tuple, id], id, value }]
+    }),
+  )
+  rows.sort((a, b) => (selection.reverse ? -1 : 1) * compareTuples(a.order, b.order))
+  // A map keeps the position of each record's first row.
+  return [...new Map(rows.map(({ id, value }) => [id, { id, value }])).values()]
 }

@@ -17,7 +17,8 @@ const REASONS: Readonly<Record<NonNullable<ErrorValue['reason']>, string>> = {
   'range-discarded': 'the read overlaps a range that was discarded from its snapshot.',
   'record-exists': 'the collection already has a record with this id.',
   'unique-violation': 'two records would have, or have, the same value in a unique index.',
-  'invalid-record': 'a record of a collection cannot be read, or cannot have its entries in an index that is being built.',
+  'invalid-record':
+    'a record of a collection cannot be read, or cannot have its entries in an index that is being built.',
   'index-not-ready': 'the query names an index that has not been built.',
 }
 
