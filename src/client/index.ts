@@ -61,7 +61,7 @@ export type {
   WatchOptions,
   WriteOptions,
 } from './types.ts'
-export { andThen, type Codec, jsonCodec, keyText } from './views/codecs.ts'
+export { type Codec, jsonCodec, keyText } from './views/codecs.ts'
 export { KeyPrefix } from './views/key-prefix.ts'
 export { mapIterator } from './views/map-iterator.ts'
 export type { Schema } from './views/schema.ts'
