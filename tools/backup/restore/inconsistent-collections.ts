@@ -5,14 +5,13 @@
  *
  * Import this file dynamically, because it loads the recipes.
  */
-import { isDeepStrictEqual } from 'node:util'
 import type { Key } from '../../../shard-map/index.ts'
-import { FlotillaError } from '../../../src/protocol/error-api/index.ts'
-import { DEFINITION, type Index, parseDefinition, RECORDS } from '../../../src/recipes/collection/index.ts'
+import { DEFINITION, type Index, RECORDS } from '../../../src/recipes/collection/index.ts'
 import { keyOf, type Session } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
 import { putsOfRecords } from '../../transfer/bulk/ingest.ts'
 import { CollectionFinder, enclosingNames } from '../../transfer/collections/finder.ts'
+import { compareIndexes, definitionsIn, indexesOf } from '../../transfer/collections/index-changes.ts'
 import type { IndexChange } from '../../transfer/collections/rebuild-warning.ts'
 import { scanPages } from '../../transfer/scan.ts'
 import { readRecordFile } from '../record-file.ts'
@@ -51,8 +50,7 @@ export async function inconsistentCollections(
     for await (const records of chunksOf(partitions)) {
       const puts = putsOfRecords(records)
       touched.push(...(await finder.find(puts)))
-      for (const { key, value } of puts)
-        if (key.endsWith(DEFINITION)) restored.set(key.slice(0, -DEFINITION.length), indexesOf(value))
+      for (const [name, indexes] of definitionsIn(puts)) restored.set(name, indexes)
       for (const name of enclosing) if (puts.some(({ key }) => key.startsWith(name + RECORDS))) withRecords.add(name)
       keys += puts.length
       bytes += records.length
@@ -66,12 +64,11 @@ export async function inconsistentCollections(
     const isDeleted = replaced.has(name) && !restored.has(name)
     // A rebuild needs the definition.
     if (!isDeleted && (isPartial || enclosing.includes(name) || (isMerge && isOccupied))) toRebuild.push(name)
-    const before = definition && indexesOf(definition)
     const after = isDeleted ? [] : restored.get(name)
-    if (mode !== 'if-absent' && before && after) changes.push(compareIndexes(name, before, after))
+    if (mode !== 'if-absent') changes.push(...compareIndexes(name, definition, after))
   }
   for (const name of withRecords) changes.push(...(await omittedDefinition(plan, name)))
-  return { toRebuild, changes: changes.filter(({ toBuild, toDrop }) => toBuild.length + toDrop.length > 0) }
+  return { toRebuild, changes }
 }
 
 /** The names of the possible collections whose definitions lie in the target. */
@@ -80,25 +77,6 @@ async function definedIn(session: Session, { target }: Selection): Promise<Key[]
   for await (const { items } of scanPages(session, { span: target, keysOnly: true }))
     for (const key of items.map(keyOf)) if (key.endsWith(DEFINITION)) names.push(key.slice(0, -DEFINITION.length))
   return names
-}
-
-/** Returns undefined unless the value is a definition that this release understands. */
-function indexesOf(value: Uint8Array): readonly Index[] | undefined {
-  try {
-    return parseDefinition(value, '').indexes
-  } catch (error) {
-    if (error instanceof FlotillaError) return undefined
-    throw error
-  }
-}
-
-/** An index that has other fields under the same name must be dropped and then built. */
-function compareIndexes(name: Key, before: readonly Index[], after: readonly Index[]): IndexChange {
-  const isSame = (a: Index, b: Index): boolean =>
-    a.name === b.name && a.unique === b.unique && isDeepStrictEqual(a.fields, b.fields)
-  const lost = before.filter((old) => !after.some((index) => isSame(old, index) && (index.ready || !old.ready)))
-  const returned = after.filter((index) => !before.some((old) => isSame(old, index)))
-  return { name, toBuild: lost.map((index) => index.name), toDrop: returned.map((index) => index.name) }
 }
 
 /** Looks in the backup, outside the prefix, for the definition of records that would be restored without one. */
@@ -112,7 +90,7 @@ async function omittedDefinition({ source, selection }: Plan, name: Key): Promis
     for await (const { key, value } of recordsIn(partitions)) {
       if (key !== original + DEFINITION) break
       const toBuild = indexesOf(value)?.map((index) => index.name) ?? []
-      return [{ name, toBuild, toDrop: [], wholePrefix: `${original}/` }]
+      return toBuild.length === 0 ? [] : [{ name, toBuild, toDrop: [], wholePrefix: `${original}/` }]
     }
     return []
   } finally {

@@ -137,7 +137,7 @@ export async function restoreBackup(session: Session, options: RestoreOptions): 
     const { inconsistentCollections } = await import('./inconsistent-collections.ts')
     const { toRebuild, changes } = await inconsistentCollections(session, plan)
     const rebuilds = await warnAboutCollections(session, 'restore', toRebuild)
-    const changedIndexes = await warnAboutIndexes(session, changes)
+    const changedIndexes = await warnAboutIndexes(session, 'restore', changes)
     const common = {
       keys,
       lost,

@@ -24,7 +24,12 @@ import { ProgressLine } from '../../cli/progress.ts'
 import { mismatchesOf, writeBatch, writeBytes } from '../../transfer/batches.ts'
 import { ingestPuts } from '../../transfer/bulk/ingest.ts'
 import { presplit, SHARD_BYTES } from '../../transfer/bulk/presplit.ts'
-import { type Rebuild, warnAboutCollections } from '../../transfer/collections/rebuild-warning.ts'
+import {
+  type ChangedIndexes,
+  type Rebuild,
+  warnAboutCollections,
+  warnAboutIndexes,
+} from '../../transfer/collections/rebuild-warning.ts'
 import { clusterIdsWithRetries, isReplaced } from '../../transfer/identity.ts'
 import { type Checkpoint, CheckpointFile } from '../../transfer/import/checkpoint.ts'
 import { type Exporter, entriesOf, exporterOf } from '../../transfer/import/json-export.ts'
@@ -57,6 +62,7 @@ interface Imported {
   /** Keys that already existed. */
   readonly skipped: number
   readonly inconsistentCollections?: readonly Rebuild[]
+  readonly changedIndexes?: readonly ChangedIndexes[]
 }
 
 const COLUMNS: readonly Column<Imported>[] = [
@@ -301,13 +307,23 @@ async function putLines(
   let isCompared = isResumed
   const isIngested = !ifAbsent && (size ?? 0) >= LARGE_FILE_BYTES
   const { CollectionFinder } = await import('../../transfer/collections/finder.ts')
+  const { compareIndexes, definitionsIn } = await import('../../transfer/collections/index-changes.ts')
   const collections = new CollectionFinder(session)
+  // The finder returns a collection at its first key, and its definition may follow in a later batch.
+  const stored = new Map<Key, Uint8Array | undefined>()
+  const changedIndexes: ChangedIndexes[] = []
   const rebuilds: Rebuild[] = []
   try {
     for await (const batch of batchesOf(lines, warnOnce(session), isIngested ? CHUNK_PUTS_MAX : undefined)) {
-      const occupied = (await collections.find(batch.puts)).flatMap(({ name, isOccupied }) => (isOccupied ? name : []))
-      if (occupied.length > 0) await progress.clear()
+      const touched = await collections.find(batch.puts)
+      for (const { name, definition } of touched) stored.set(name, definition)
+      const occupied = touched.flatMap(({ name, isOccupied }) => (isOccupied ? name : []))
+      const changes = ifAbsent
+        ? []
+        : definitionsIn(batch.puts).flatMap(([name, indexes]) => compareIndexes(name, stored.get(name), indexes))
+      if (occupied.length + changes.length > 0) await progress.clear()
       rebuilds.push(...(await warnAboutCollections(session, 'import', occupied)))
+      changedIndexes.push(...(await warnAboutIndexes(session, 'import', changes)))
       const puts = isCompared ? await mismatchesOf(session, batch.puts) : batch.puts
       isCompared = false
       const written = await (isIngested ? ingestPuts(session, puts) : writeBatch(session, puts, ifAbsent))
@@ -339,7 +355,14 @@ async function putLines(
     await progress.clear()
   }
   await checkpoint?.remove()
-  return { file, lines: linesDone, keys, skipped, ...(rebuilds.length > 0 && { inconsistentCollections: rebuilds }) }
+  return {
+    file,
+    lines: linesDone,
+    keys,
+    skipped,
+    ...(rebuilds.length > 0 && { inconsistentCollections: rebuilds }),
+    ...(changedIndexes.length > 0 && { changedIndexes }),
+  }
 }
 
 function warnOnce({ context }: Session): (message: string) => void {

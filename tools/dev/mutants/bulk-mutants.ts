@@ -123,6 +123,14 @@ export const BULK_MUTANTS: readonly Mutant[] = [
     breaks: 'a restore names the indexes that it removes',
   },
   {
+    id: 'compare an imported definition only in the first batch of its collection',
+    area: 'undo',
+    file: 'tools/commands/transfer/import.ts',
+    before: 'stored.get(name)',
+    after: 'touched.find((each) => each.name === name)?.definition',
+    breaks: 'an import names the indexes that it removes',
+  },
+  {
     id: 'skip keys with a TTL when verifying a restore',
     area: 'backup',
     file: 'tools/backup/restore/verify-restore.ts',

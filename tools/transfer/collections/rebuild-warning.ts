@@ -17,7 +17,7 @@ export interface IndexChange {
   readonly name: Key
   /** The indexes that will be missing or not ready. */
   readonly toBuild: readonly string[]
-  /** The indexes that only the backup has. */
+  /** The indexes that only the backup or the imported file has. */
   readonly toDrop: readonly string[]
   /** Present if the records get no definition, although the backup has one under this prefix. */
   readonly wholePrefix?: Key
@@ -50,9 +50,13 @@ export async function warnAboutCollections(
 }
 
 /** Returns the entries of `changedIndexes` in the JSON output. The names of indexes are safe for a terminal. */
-export async function warnAboutIndexes(session: Session, changes: readonly IndexChange[]): Promise<ChangedIndexes[]> {
+export async function warnAboutIndexes(
+  session: Session,
+  work: 'restore' | 'import',
+  changes: readonly IndexChange[],
+): Promise<ChangedIndexes[]> {
   const warn = (text: string, remedy: string) =>
-    write(session.context.stderr, `warning: this restore ${text}\n  ${remedy}\n`)
+    write(session.context.stderr, `warning: this ${work} ${text}\n  ${remedy}\n`)
   const build = 'call build() in the application before its writers resume'
   const entries: ChangedIndexes[] = []
   for (const { name, toBuild, toDrop, wholePrefix } of changes) {

@@ -123,6 +123,31 @@ test('a restore names the indexes that it removes, leaves unbuilt or brings back
   await assert.rejects(application.create('2', { price: 1 }), { reason: 'unique-violation' })
 })
 
+test('an import names the indexes that it removes or brings back', async (t) => {
+  const { url, client } = await startFlotilla(t)
+  const price = { fields: ['price'], unique: true } as const
+  const open = (name: string, indexes = {}) => new Collection<Order>(client, name, { indexes })
+  await open('added').put('1', { price: 1 })
+  for (const name of ['dropped', 'same']) await open(name, { price }).put('1', { price: 1 })
+  const { stdout: exported } = await run(['export', '-e', url])
+  await open('added', { price }).build()
+  await open('dropped').dropIndex('price')
+  // A repeated key starts a new batch, so the definition of `added` comes after the collection's first batch.
+  const stdin = ndjson([['added/id/1', '{"price":1}']]).repeat(2) + exported
+  const load = (...flags: string[]) => run(['import', '-', '-e', url, ...flags], { stdin })
+  assert.equal(JSON.parse((await load('--if-absent')).stdout).changedIndexes, undefined)
+
+  const { stdout, stderr } = await load()
+  assert.deepEqual(JSON.parse(stdout).changedIndexes, [
+    { name: 'added', toBuild: ['price'], toDrop: [] },
+    { name: 'dropped', toBuild: [], toDrop: ['price'] },
+  ])
+  assert.match(stderr, /import .* added.*: price\n.*build\(\)[\s\S]* dropped: price\n.*dropIndex\('price'\)/)
+  const application = open('added', { price })
+  await application.build()
+  await assert.rejects(application.create('2', { price: 1 }), { reason: 'unique-violation' })
+})
+
 test('a restore of records warns if it omits their definition', async (t) => {
   const { store, attempt, flotilla, open, publish } = await startLog(t)
   await new Collection<Order>(store.client, 'orders', OPTIONS).put('1', { price: 1 })
