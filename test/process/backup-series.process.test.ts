@@ -58,7 +58,7 @@ test('a killed restore resumes only on request', async () => {
   const restored = JSON.parse((await succeeded(fresh, 'restore', backups, '--resume')).stdout) as object
   assert.deepEqual(
     { ...restored, backup: '', takenAt: '' },
-    { backup: '', takenAt: '', keys: saved.keys, lost: 0, different: 0 },
+    { backup: '', takenAt: '', keys: saved.keys, lost: 0, different: 0, expired: 0 },
   )
   assert.deepEqual(await contentsOf(fresh), await contentsOf(old))
 })

@@ -48,7 +48,7 @@ test('a backup under load survives a kill, is consistent, and restores into anot
   const restored = JSON.parse((await succeeded(fresh, 'restore', backups)).stdout) as object
   assert.deepEqual(
     { ...restored, backup: '', takenAt: '' },
-    { backup: '', takenAt: '', keys: saved.keys, lost: 0, different: 0 },
+    { backup: '', takenAt: '', keys: saved.keys, lost: 0, different: 0, expired: 0 },
   )
 
   const there = await contentsOf(fresh)

@@ -120,7 +120,13 @@ after(async () => {
 test('export returns the imported records exactly, once and in key order', async () => {
   const earlier = await revisions()
   const imported = await succeeded(['import', at('data.ndjson')])
-  assert.deepEqual(JSON.parse(imported.stdout), { file: at('data.ndjson'), lines: KEYS, keys: KEYS, skipped: 0 })
+  assert.deepEqual(JSON.parse(imported.stdout), {
+    file: at('data.ndjson'),
+    lines: KEYS,
+    keys: KEYS,
+    skipped: 0,
+    expired: 0,
+  })
   assert.equal(imported.stderr, '')
   assert.equal(existsSync(at('data.ndjson.progress')), false)
   assert.equal(writesBetween(earlier, await revisions()), KEYS)
@@ -252,7 +258,7 @@ test('imports standard input, can keep existing keys, and reports invalid lines 
   const lines = '{"key":"in/1","value":"new"}\n\n{"key":"in/2","value":"two"}\n{"key":"in/1","value":"last"}\n'
   await succeeded(['put', 'in/2', 'old'])
   const kept = await succeeded(['import', '-', '--if-absent'], { stdin: lines })
-  assert.deepEqual(JSON.parse(kept.stdout), { file: '-', lines: 4, keys: 1, skipped: 2 })
+  assert.deepEqual(JSON.parse(kept.stdout), { file: '-', lines: 4, keys: 1, skipped: 2, expired: 0 })
   assert.equal((await succeeded(['get', 'in/2'])).stdout, 'old')
   await succeeded(['import', '-'], { stdin: lines })
   assert.equal((await succeeded(['get', 'in/1'])).stdout, 'last')

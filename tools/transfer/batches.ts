@@ -4,8 +4,9 @@ import { LIMITS } from '../../src/base/index.ts'
 import type { BulkResult, Operation } from '../../src/client/index.ts'
 import { CliError, callData, type DataOptions, EXIT, printable, type Session } from '../cli/index.ts'
 import { asTransient, withRetries } from '../cli/retry.ts'
+import { type TtlStart, withTtlLeft } from './remaining-ttl.ts'
 
-export type Put = Operation<'put'>
+export type Put = Operation<'put'> & TtlStart
 export type Write = Operation<'put' | 'delete' | 'touch'>
 type Mismatch = Put & { readonly exists: boolean }
 
@@ -28,7 +29,9 @@ export function writeAbsent<Item extends Write>(session: Session, writes: readon
 
 /** Like `writeBatch`, but a retry does not recreate a key that was deleted meanwhile. Returns the skipped puts. */
 export async function writeOnce(session: Session, puts: readonly Put[], ifAbsent: boolean): Promise<Put[]> {
-  const batch = ifAbsent ? puts.map((put): Put => ({ ...put, condition: { kind: 'absent' } })) : puts
+  // Every attempt with one idempotency key must have the same TTLs.
+  const timed = puts.map((put) => withTtlLeft(put, session.context.clock.wallMs()))
+  const batch = ifAbsent ? timed.map((put): Put => ({ ...put, condition: { kind: 'absent' } })) : timed
   const idempotencyKey = randomUUID()
   return await withRetries(session, async (untilMs) => {
     const results = await sendBatch(session, batch, { untilMs, idempotencyKey })
@@ -42,7 +45,9 @@ async function settle<Item extends Write>(session: Session, writes: readonly Ite
   let left = writes
   const rejected: Item[] = []
   await withRetries(session, async (untilMs) => {
-    const results = await sendBatch(session, left, { untilMs })
+    const wallMs = session.context.clock.wallMs()
+    const timed = left.map((write) => withTtlLeft(write, wallMs))
+    const results = await sendBatch(session, timed, { untilMs })
     rejected.push(...left.filter((_, index) => isSettled(results[index]) && results[index]?.ok === false))
     left = left.filter((_, index) => !isSettled(results[index]))
     throwFirstFailure(results)

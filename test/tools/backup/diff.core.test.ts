@@ -40,7 +40,7 @@ test('the preview and the diff agree, for full and incremental backups of both f
     assert.deepEqual(changesOf(await attempt('backup-diff', ['--prefix', 't/'])), inPrefix)
     assert.deepEqual(changesOf(await attempt('backup-diff')), ['changed t', ...inPrefix, 'added t0'])
     const preview = async (mode: string) => {
-      const { backup, takenAt, keys, lost, different, dryRun, keptDifferentKeys, ...counts } = await flotilla(
+      const { backup, takenAt, keys, lost, different, expired, dryRun, keptDifferentKeys, ...counts } = await flotilla(
         'restore',
         ...['--prefix', 't/', '--dry-run', mode],
       )

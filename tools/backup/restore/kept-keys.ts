@@ -1,8 +1,7 @@
 /** `--if-absent`: creates the missing keys, and compares the kept ones with the backup. */
 import type { Key } from '../../../shard-map/index.ts'
 import type { Session } from '../../cli/index.ts'
-import { mismatchesOf, type Put, splitBatches, writeAbsent } from '../../transfer/batches.ts'
-import { putsOfRecords } from '../../transfer/bulk/ingest.ts'
+import { mismatchesOf, type Put, writeAbsent } from '../../transfer/batches.ts'
 
 export const LISTED_KEYS_MAX = 100
 
@@ -16,11 +15,11 @@ export interface KeptDifferences {
 /** Adds its results to `totals`. */
 export async function createAbsent(
   session: Session,
-  records: Buffer,
+  batches: Iterable<readonly Put[]>,
   totals: KeptDifferences & { created: number },
   create = (puts: readonly Put[]) => writeAbsent(session, puts),
 ): Promise<void> {
-  for (const puts of splitBatches(putsOfRecords(records))) {
+  for (const puts of batches) {
     const kept = await create(puts)
     totals.created += puts.length - kept.length
     // A kept key that has been deleted since counts too, because the backup's value was not restored.

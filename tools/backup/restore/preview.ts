@@ -4,6 +4,7 @@ import type { Session } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
 import { BATCH_BYTES_MAX, BATCH_OPS_MAX, mismatchesOf, type Put } from '../../transfer/batches.ts'
 import { isUserKey } from '../../transfer/keys.ts'
+import { hasRunOut } from '../../transfer/remaining-ttl.ts'
 import { scanPages } from '../../transfer/scan.ts'
 import { isEquallyPermanent, pairsOf } from './compare.ts'
 import { type KeptDifferences, LISTED_KEYS_MAX } from './kept-keys.ts'
@@ -25,15 +26,18 @@ export interface Effect {
   readonly equal: number
   /** Keys that the backup lacks, and that stay. */
   readonly newer: number
+  /** Keys whose TTL has run out during the restore. The other numbers treat them as absent from the backup. */
+  readonly expired: number
 }
 
 export async function previewRestore(
   session: Session,
-  { selection, partitions, skipped, keys, mode }: Plan,
+  { selection, partitions, skipped, keys, mode, resumed }: Plan,
 ): Promise<Effect & Partial<KeptDifferences>> {
   const counts = { added: 0, changed: 0, deleted: 0, equal: 0 }
   const keptDifferentKeys: string[] = []
   let keptDifferent = 0
+  let expired = 0
   const progress = new ProgressLine(session.context, 'compared')
   // Values are fetched separately, because those of newer keys are not needed.
   const pages = scanPages(session, { span: selection.target, keysOnly: true })
@@ -53,7 +57,10 @@ export async function previewRestore(
     for await (const { key, before, after } of pairsOf(partitions, pages)) {
       if (skipped.has(key) || (before === undefined && !isUserKey(key))) continue
       if (before === undefined) counts.added++
-      else if (after === undefined) counts.deleted++
+      else if (hasRunOut(before.expiresIn, resumed?.startedMs, session.context.clock.wallMs())) {
+        expired++
+        if (after !== undefined) counts.added++
+      } else if (after === undefined) counts.deleted++
       else {
         if (!isEquallyPermanent(before, after)) pending.withOtherTtl.add(key)
         pending.puts.push({ kind: 'put', key, value: before.value, condition: { kind: 'none' } })
@@ -72,6 +79,17 @@ export async function previewRestore(
   const shared = changed + equal
   const [deleted, newer] = mode === 'replace' ? [added, 0] : [0, added]
   return mode === 'if-absent'
-    ? { created, overwritten: 0, kept: shared, deleted, changed: 0, equal, newer, keptDifferent, keptDifferentKeys }
-    : { created, overwritten: shared, kept: 0, deleted, changed, equal, newer }
+    ? {
+        created,
+        overwritten: 0,
+        kept: shared,
+        deleted,
+        changed: 0,
+        equal,
+        newer,
+        expired,
+        keptDifferent,
+        keptDifferentKeys,
+      }
+    : { created, overwritten: shared, kept: 0, deleted, changed, equal, newer, expired }
 }

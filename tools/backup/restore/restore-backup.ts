@@ -41,8 +41,9 @@ export interface RestoreOptions extends ContentOptions {
 }
 
 export interface Restored extends Partial<Effect>, Partial<KeptDifferences> {
-  /** Number of selected records in the backup. */
+  /** Number of selected records in the backup, without the expired ones. */
   readonly keys: number
+  readonly expired: number
   /** Number of unreadable records in the backup. */
   readonly lost: number
   /** Number of records that were missing or different when read back. */
@@ -50,6 +51,8 @@ export interface Restored extends Partial<Effect>, Partial<KeptDifferences> {
   readonly inconsistentCollections?: readonly Rebuild[]
   readonly changedIndexes?: readonly ChangedIndexes[]
 }
+
+type Counts = Partial<Restored> & Pick<Restored, 'expired'>
 
 interface Settings {
   readonly feeds?: { readonly value: readonly { readonly name: string; readonly key?: string }[] }
@@ -138,25 +141,26 @@ export async function restoreBackup(session: Session, options: RestoreOptions): 
     const { toRebuild, changes } = await inconsistentCollections(session, plan)
     const rebuilds = await warnAboutCollections(session, 'restore', toRebuild)
     const changedIndexes = await warnAboutIndexes(session, 'restore', changes)
-    const common = {
-      keys,
+    const summary = (counts: Counts): Restored => ({
+      keys: keys - counts.expired,
       lost,
       different: 0,
       ...(rebuilds.length > 0 && { inconsistentCollections: rebuilds }),
       ...(changedIndexes.length > 0 && { changedIndexes }),
-    }
-    if (options.isDryRun) return { ...common, ...(await previewRestore(session, plan)) }
+      ...counts,
+    })
+    if (options.isDryRun) return summary(await previewRestore(session, plan))
     if (mode === 'overwrite' || mode === 'replace') await options.confirm(() => previewRestore(session, plan))
     const report = restoreReporter(session, plan)
     await report({ phase: 'started', keys })
-    const result = await execute(session, plan)
+    const result = summary(await execute(session, plan))
     await removeCheckpoints(options.superseded, cluster)
-    await report({ phase: 'finished', keys: result.created ?? keys, deleted: result.deleted ?? 0 })
-    if (!result.different) return { ...common, ...result }
+    await report({ phase: 'finished', keys: result.created ?? result.keys, deleted: result.deleted ?? 0 })
+    if (!result.different) return result
     // Another writer has changed keys during the restore.
     const afterwards = await inconsistentCollections(session, plan, true)
     const disturbed = await warnAboutCollections(session, 'restore', afterwards.toRebuild)
-    return { ...common, ...result, ...(disturbed.length > 0 && { inconsistentCollections: disturbed }) }
+    return { ...result, ...(disturbed.length > 0 && { inconsistentCollections: disturbed }) }
   } finally {
     await sorted.close()
   }
@@ -178,8 +182,8 @@ async function progressToResume(
     const hint = `check ${isSameCluster ? '--at' : 'the endpoint'}, or omit --resume to start over`
     throw new CliError(EXIT.precondition, 'PRECONDITION_FAILED', message, [], hint)
   }
-  // Conditional writes can be repeated until workers have received jobs.
-  if (mode === 'if-absent' && progress.jobPhase === undefined) return undefined
+  // Conditional writes can be repeated until workers have received jobs. Only the start of the TTLs carries over.
+  if (mode === 'if-absent' && progress.jobPhase === undefined) return isResumed ? { ...progress, done: 0 } : undefined
   if (isResumed || isDryRun) return progress
   const percent = Math.floor((100 * progress.done) / Math.max(1, progress.keys))
   throw new CliError(
@@ -212,7 +216,7 @@ async function requireEmptyTarget(
   throw new CliError(EXIT.precondition, 'PRECONDITION_FAILED', `${target} is not empty; nothing was restored`, next)
 }
 
-async function execute(session: Session, plan: Plan): Promise<Partial<Restored>> {
+async function execute(session: Session, plan: Plan): Promise<Counts> {
   const { source, selection, mode } = plan
   const interrupted = onInterruption(session.context, 'interrupted')
   const origin = source.replay?.point ?? source.manifest
@@ -222,9 +226,9 @@ async function execute(session: Session, plan: Plan): Promise<Partial<Restored>>
   if (plan.resumed === undefined && (mode === 'empty' || !isRepair))
     await presplit(session, plan.splitKeys, interrupted)
   try {
-    const { created, deleted, different, ...differences } = await writeRecords(session, plan, interrupted)
-    if (mode === 'if-absent') return { created, kept: plan.keys - created, ...differences }
-    return mode === 'replace' ? { different, deleted } : { different }
+    const { created, deleted, different, expired, ...differences } = await writeRecords(session, plan, interrupted)
+    if (mode === 'if-absent') return { created, kept: plan.keys - expired - created, expired, ...differences }
+    return mode === 'replace' ? { different, deleted, expired } : { different, expired }
   } catch (error) {
     if (!(error instanceof CliError)) throw error
     const saved = mode === 'if-absent' ? undefined : await plan.checkpoint.read()

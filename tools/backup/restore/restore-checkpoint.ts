@@ -18,6 +18,7 @@ export interface Totals extends KeptDifferences {
   created: number
   deleted: number
   different: number
+  expired: number
 }
 
 export interface Progress {
@@ -25,7 +26,7 @@ export interface Progress {
   readonly cluster: readonly string[]
   /** The time of the backup or restore point. */
   readonly takenAt: string
-  /** The wall time before the first write. */
+  /** The wall time before the first write, from which all TTLs count. */
   readonly startedMs: number
   readonly keys: number
   /**
@@ -33,7 +34,7 @@ export interface Progress {
    * records but the last `keys - done` jobs have been written.
    */
   readonly done: number
-  /** Set before the first job is written. `jobs` is the number of jobs among the records. */
+  /** Set before the first job is written. `jobs` is the number of jobs among the records. Stored totals may lack `expired`. */
   readonly jobPhase?: { readonly jobs: number; readonly totals: Totals } | undefined
 }
 

@@ -6,10 +6,11 @@ import type { Key } from '../../../shard-map/index.ts'
 import { checksumOfRecords } from '../../../src/chunks/index.ts'
 import { type HttpClient, type Session, write } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
-import { BATCH_OPS_MAX, splitBatches, type Write, writeBatch, writeOnce } from '../../transfer/batches.ts'
-import { ingestRecords, putsOfRecords } from '../../transfer/bulk/ingest.ts'
+import { BATCH_OPS_MAX, type Put, splitBatches, type Write, writeBatch, writeOnce } from '../../transfer/batches.ts'
+import { ingestPuts, ingestRecords, putsOfRecords } from '../../transfer/bulk/ingest.ts'
 import { inParallel, serialised } from '../../transfer/bulk/parallel.ts'
 import { isUserKey, keyAfter } from '../../transfer/keys.ts'
+import { hasRunOut, unexpired } from '../../transfer/remaining-ttl.ts'
 import { scanPages } from '../../transfer/scan.ts'
 import { CorruptBackup } from '../metadata-file.ts'
 import { pairsOf } from './compare.ts'
@@ -39,6 +40,8 @@ interface LoadOptions extends Contents {
   readonly skipped: ReadonlySet<Key>
   readonly interrupted: () => void
   readonly send: (records: Buffer, client: HttpClient) => Promise<void>
+  /** Receives, in place of `send`, the records before `done`. */
+  readonly countExpired: (records: Buffer) => void
   /** The position at which to start, as in `Progress`. */
   readonly done: number
   readonly save: (done: number) => Promise<unknown>
@@ -50,7 +53,7 @@ interface LoadOptions extends Contents {
  */
 async function loadData(
   session: Session,
-  { partitions, counts, done, keys: total, concurrency, skipped, send, save, interrupted }: LoadOptions,
+  { partitions, counts, done, keys: total, concurrency, skipped, send, countExpired, save, interrupted }: LoadOptions,
 ): Promise<readonly (RestoredPartition & { readonly jobs: number })[]> {
   const progress = new ProgressLine(session.context, 'restored', done)
   let before = 0
@@ -77,6 +80,7 @@ async function loadData(
         load.chunks.push({ span, keys: extent.keys, bytes: records.length, checksum, ttlChecksum })
         const unwritten = Math.min(extent.keys, load.position + extent.keys - done)
         if (unwritten > 0 && data.length > 0) await send(written, lane.client)
+        else if (extent.hasTtl) countExpired(written)
         load.position += extent.keys
         if (unwritten > 0) {
           keys += unwritten
@@ -128,7 +132,8 @@ async function loadJobs(
 
 export async function writeRecords(session: Session, plan: Plan, interrupted: () => void): Promise<Totals> {
   const { checkpoint, cluster, keys, source, mode } = plan
-  const startedMs = plan.resumed?.startedMs ?? session.context.clock.wallMs()
+  const { clock } = session.context
+  const startedMs = plan.resumed?.startedMs ?? clock.wallMs()
   const save = (done: number, jobPhase?: Progress['jobPhase']) =>
     checkpoint.write({ cluster, takenAt: source.takenAt, startedMs, keys, done, jobPhase })
   // The number of readable records changes if a file was damaged or repaired meanwhile.
@@ -138,19 +143,39 @@ export async function writeRecords(session: Session, plan: Plan, interrupted: ()
       session.context.stderr,
       'warning: this restore cannot be resumed; set XDG_STATE_HOME to a writable folder\n',
     )
-  const totals = jobPhase?.totals ?? { created: 0, deleted: 0, different: 0, keptDifferent: 0, keptDifferentKeys: [] }
-  const send = (records: Buffer, client: HttpClient) =>
-    mode === 'if-absent' ? createAbsent(session, records, totals) : ingestRecords(session, records, client)
-  const options = { ...plan, done, send, interrupted }
+  const totals: Totals = {
+    created: 0,
+    deleted: 0,
+    different: 0,
+    expired: 0,
+    keptDifferent: 0,
+    keptDifferentKeys: [],
+    ...jobPhase?.totals,
+  }
+  const dropExpired = (puts: readonly Put[]): Put[] => {
+    const live = unexpired(puts, clock.wallMs())
+    totals.expired += puts.length - live.length
+    return live
+  }
+  function* batchesOf(records: Buffer): Generator<Put[]> {
+    for (const puts of splitBatches(putsOfRecords(records, startedMs))) yield dropExpired(puts)
+  }
+  const livePuts = (records: Buffer) => dropExpired(putsOfRecords(records, startedMs))
+  const send = async (records: Buffer, client: HttpClient) => {
+    if (mode === 'if-absent') await createAbsent(session, batchesOf(records), totals)
+    else if (extentOf(records).hasTtl) await ingestPuts(session, livePuts(records), client)
+    else await ingestRecords(session, records, client)
+  }
+  const options = { ...plan, done, send, countExpired: livePuts, interrupted }
   const jobOptions = (jobs: number) => ({
     ...options,
-    send: (records: Buffer) => sendJobs(session, records, mode, totals),
+    send: (records: Buffer) => sendJobs(session, batchesOf(records), mode, totals),
     save: (position: number) => save(position, { jobs, totals }),
   })
   if (jobPhase !== undefined) await loadJobs(session, jobPhase.jobs, jobOptions(jobPhase.jobs))
   else {
     const loaded = await loadData(session, { ...options, save })
-    if (mode === 'replace') totals.deleted = await deleteExtraKeys(session, plan, interrupted)
+    if (mode === 'replace') totals.deleted = await deleteExtraKeys(session, plan, startedMs, interrupted)
     if (mode !== 'if-absent') totals.different = await verifyRestore(session, loaded, { ...options, startedMs })
     const jobs = loaded.reduce((sum, partition) => sum + partition.jobs, 0)
     const partitions = loaded.filter((partition) => partition.jobs > 0).map(({ read }) => read)
@@ -160,12 +185,17 @@ export async function writeRecords(session: Session, plan: Plan, interrupted: ()
   return totals
 }
 
-async function sendJobs(session: Session, records: Buffer, mode: RestoreMode, totals: Totals): Promise<void> {
-  if (mode === 'if-absent') await createAbsent(session, records, totals, (puts) => writeOnce(session, puts, true))
-  else for (const puts of splitBatches(putsOfRecords(records))) await writeOnce(session, puts, false)
+async function sendJobs(session: Session, batches: Iterable<Put[]>, mode: RestoreMode, totals: Totals): Promise<void> {
+  if (mode === 'if-absent') await createAbsent(session, batches, totals, (puts) => writeOnce(session, puts, true))
+  else for (const puts of batches) await writeOnce(session, puts, false)
 }
 
-async function deleteExtraKeys(session: Session, plan: Plan, interrupted: () => void): Promise<number> {
+async function deleteExtraKeys(
+  session: Session,
+  plan: Plan,
+  startedMs: number,
+  interrupted: () => void,
+): Promise<number> {
   let deleted = 0
   const deletes: Write[] = []
   const flush = async (): Promise<void> => {
@@ -175,7 +205,8 @@ async function deleteExtraKeys(session: Session, plan: Plan, interrupted: () => 
   let compared = 0
   for await (const { key, before } of pairsOf(plan.partitions, pages)) {
     interrupted()
-    if (before === undefined && isUserKey(key) && !plan.skipped.has(key))
+    const isAbsent = before === undefined || hasRunOut(before.expiresIn, startedMs, session.context.clock.wallMs())
+    if (isAbsent && isUserKey(key) && !plan.skipped.has(key))
       deletes.push({ kind: 'delete', key, condition: { kind: 'none' } })
     // A key is deleted soon after the scan has found it, so that a later write to it stays.
     if (++compared % BATCH_OPS_MAX === 0) await flush()

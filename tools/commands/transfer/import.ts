@@ -21,7 +21,7 @@ import {
   write,
 } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
-import { mismatchesOf, writeBatch, writeBytes } from '../../transfer/batches.ts'
+import { mismatchesOf, type Put, writeBatch, writeBytes } from '../../transfer/batches.ts'
 import { ingestPuts } from '../../transfer/bulk/ingest.ts'
 import { presplit, SHARD_BYTES } from '../../transfer/bulk/presplit.ts'
 import {
@@ -37,6 +37,7 @@ import { KeySample } from '../../transfer/import/key-sample.ts'
 import { putOfLine } from '../../transfer/import/line.ts'
 import { batchesOf } from '../../transfer/import/line-batches.ts'
 import { beginStream, headOfFile, InvalidLineError, type Line, linesOf } from '../../transfer/import/line-file.ts'
+import { unexpired } from '../../transfer/remaining-ttl.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 
 /** Number of keys validated between progress updates. */
@@ -61,6 +62,8 @@ interface Imported {
   readonly keys: number
   /** Keys that already existed. */
   readonly skipped: number
+  /** Keys that this run left out, because their `expiresIn` had run out. */
+  readonly expired: number
   readonly inconsistentCollections?: readonly Rebuild[]
   readonly changedIndexes?: readonly ChangedIndexes[]
 }
@@ -70,6 +73,7 @@ const COLUMNS: readonly Column<Imported>[] = [
   { name: 'lines', value: (imported) => imported.lines },
   { name: 'keys', value: (imported) => imported.keys },
   { name: 'skipped', value: (imported) => imported.skipped },
+  { name: 'expired', value: (imported) => imported.expired },
 ]
 
 export function addImport(parent: Command, registry: Registry): void {
@@ -96,7 +100,7 @@ export function addImport(parent: Command, registry: Registry): void {
           items: [imported],
           columns: COLUMNS,
           table: () =>
-            `imported ${imported.keys} keys${imported.skipped > 0 ? `, skipped ${imported.skipped} existing keys` : ''}`,
+            `imported ${imported.keys} keys${imported.skipped > 0 ? `, skipped ${imported.skipped} existing keys` : ''}${imported.expired > 0 ? `; ${imported.expired} expired during the import` : ''}`,
           raw: `${JSON.stringify(imported)}\n`,
         })
       }),
@@ -121,6 +125,8 @@ interface Source {
   readonly cluster: readonly string[]
   /** Lines imported by an earlier run. */
   readonly linesBefore: number
+  /** The wall time at which an earlier run started. */
+  readonly startedMs?: number | undefined
 }
 
 /** Each pattern matches the first bytes as Latin-1. etcd's is the magic number of bbolt, after a page header. */
@@ -259,7 +265,7 @@ async function importFile(session: Session, file: string, options: ImportOptions
     const cluster = await clusterIdsWithRetries(session)
     if (saved === undefined) await presplit(session, sample.cuts())
     const source = { file, lines: read(), size, sha256, checkpoint, exporter, cluster, linesBefore: saved?.lines ?? 0 }
-    return await putLines(session, source, options)
+    return await putLines(session, { ...source, startedMs: saved?.startedMs }, options)
   } catch (error) {
     if (error instanceof InvalidLineError)
       throw exporter ? entryError(error, 'nothing was stored') : lineError(error, '; nothing was stored', [])
@@ -289,7 +295,17 @@ async function check(session: Session, lines: AsyncIterable<Line>, size: number)
 
 async function putLines(
   session: Session,
-  { file, lines, size, sha256, checkpoint, exporter, cluster, linesBefore }: Source,
+  {
+    file,
+    lines,
+    size,
+    sha256,
+    checkpoint,
+    exporter,
+    cluster,
+    linesBefore,
+    startedMs = session.context.clock.wallMs(),
+  }: Source,
   { ifAbsent, isResumed }: ImportOptions,
 ): Promise<Imported> {
   const progress = new ProgressLine(session.context, 'imported')
@@ -300,47 +316,48 @@ async function putLines(
   })
   let keys = 0
   let skipped = 0
+  let expired = 0
   let bytes = 0
   let linesDone = linesBefore
   let isCheckpointed = checkpoint !== undefined
   // A killed import may have written one batch after its last checkpoint.
   let isCompared = isResumed
   const isIngested = !ifAbsent && (size ?? 0) >= LARGE_FILE_BYTES
-  const { CollectionFinder } = await import('../../transfer/collections/finder.ts')
-  const { compareIndexes, definitionsIn } = await import('../../transfer/collections/index-changes.ts')
-  const collections = new CollectionFinder(session)
-  // The finder returns a collection at its first key, and its definition may follow in a later batch.
-  const stored = new Map<Key, Uint8Array | undefined>()
-  const changedIndexes: ChangedIndexes[] = []
-  const rebuilds: Rebuild[] = []
+  const collections = await collectionWarner(session, progress, ifAbsent)
   try {
-    for await (const batch of batchesOf(lines, warnOnce(session), isIngested ? CHUNK_PUTS_MAX : undefined)) {
-      const touched = await collections.find(batch.puts)
-      for (const { name, definition } of touched) stored.set(name, definition)
-      const occupied = touched.flatMap(({ name, isOccupied }) => (isOccupied ? name : []))
-      const changes = ifAbsent
-        ? []
-        : definitionsIn(batch.puts).flatMap(([name, indexes]) => compareIndexes(name, stored.get(name), indexes))
-      if (occupied.length + changes.length > 0) await progress.clear()
-      rebuilds.push(...(await warnAboutCollections(session, 'import', occupied)))
-      changedIndexes.push(...(await warnAboutIndexes(session, 'import', changes)))
-      const puts = isCompared ? await mismatchesOf(session, batch.puts) : batch.puts
+    for await (const batch of batchesOf(
+      lines,
+      { warn: warnOnce(session), startedMs },
+      isIngested ? CHUNK_PUTS_MAX : undefined,
+    )) {
+      await collections.warn(batch.puts)
+      const live = unexpired(batch.puts, session.context.clock.wallMs())
+      const puts = isCompared ? await mismatchesOf(session, live) : live
       isCompared = false
       const written = await (isIngested ? ingestPuts(session, puts) : writeBatch(session, puts, ifAbsent))
       keys += written
-      skipped += batch.puts.length - written
+      skipped += live.length - written
+      expired += batch.puts.length - live.length
       bytes += batch.puts.reduce((sum, put) => sum + writeBytes(put), 0)
       linesDone = batch.last.number
       const { endOffset } = batch.last
       if (
         isCheckpointed &&
-        (await checkpoint?.write({ offset: endOffset, lines: linesDone, keys, cluster, sha256, ifAbsent })) === false
+        (await checkpoint?.write({
+          offset: endOffset,
+          lines: linesDone,
+          keys,
+          cluster,
+          sha256,
+          ifAbsent,
+          startedMs,
+        })) === false
       ) {
         isCheckpointed = false
         await write(session.context.stderr, `warning: cannot save the import checkpoint: ${checkpoint?.writeError}\n`)
       }
       const fraction = size === undefined ? undefined : endOffset / Math.max(1, size)
-      await progress.show({ keys: keys + skipped, bytes, fraction })
+      await progress.show({ keys: keys + skipped + expired, bytes, fraction })
       if (isInterrupted) throw new CliError(EXIT.interrupted, 'ABORTED', `interrupted after ${linesDone} lines`)
     }
   } catch (error) {
@@ -355,13 +372,33 @@ async function putLines(
     await progress.clear()
   }
   await checkpoint?.remove()
+  return { file, lines: linesDone, keys, skipped, expired, ...collections.summary() }
+}
+
+/** Call `warn` before each batch is written. */
+async function collectionWarner(session: Session, progress: ProgressLine, ifAbsent: boolean) {
+  const { CollectionFinder } = await import('../../transfer/collections/finder.ts')
+  const { compareIndexes, definitionsIn } = await import('../../transfer/collections/index-changes.ts')
+  const finder = new CollectionFinder(session)
+  // The finder returns a collection at its first key, and its definition may follow in a later batch.
+  const stored = new Map<Key, Uint8Array | undefined>()
+  const rebuilds: Rebuild[] = []
+  const changedIndexes: ChangedIndexes[] = []
   return {
-    file,
-    lines: linesDone,
-    keys,
-    skipped,
-    ...(rebuilds.length > 0 && { inconsistentCollections: rebuilds }),
-    ...(changedIndexes.length > 0 && { changedIndexes }),
+    async warn(puts: readonly Put[]): Promise<void> {
+      const touched = await finder.find(puts)
+      for (const { name, definition } of touched) stored.set(name, definition)
+      const occupied = touched.flatMap(({ name, isOccupied }) => (isOccupied ? name : []))
+      const written = ifAbsent ? [] : definitionsIn(puts)
+      const changes = written.flatMap(([name, indexes]) => compareIndexes(name, stored.get(name), indexes))
+      if (occupied.length + changes.length > 0) await progress.clear()
+      rebuilds.push(...(await warnAboutCollections(session, 'import', occupied)))
+      changedIndexes.push(...(await warnAboutIndexes(session, 'import', changes)))
+    },
+    summary: () => ({
+      ...(rebuilds.length > 0 && { inconsistentCollections: rebuilds }),
+      ...(changedIndexes.length > 0 && { changedIndexes }),
+    }),
   }
 }
 

@@ -161,12 +161,14 @@ function describe({ created, overwritten, kept, deleted, changed, equal, newer }
 }
 
 function report(session: Session, whole: Result): Promise<void> {
-  const { keptDifferentKeys, inconsistentCollections, changedIndexes, changed, equal, newer, ...earlier } = whole
+  const { keptDifferentKeys, inconsistentCollections, changedIndexes, changed, equal, newer, expired, ...earlier } =
+    whole
   // New columns go last, so that the others keep their positions in CSV.
-  const result = { ...earlier, ...(equal !== undefined && { changed, equal, newer }) } as Result
+  const result = { ...earlier, ...(equal !== undefined && { changed, equal, newer }), expired } as Result
   const { keys, lost, takenAt, dryRun } = result
   const losses = lost === 0 ? '' : `; ${lost} were corrupt and could not be restored`
-  const sentence = `${dryRun ? 'would restore' : 'restored'} ${keys} keys as of ${takenAt}${describe(result)}${losses}`
+  const expiries = expired === 0 ? '' : `; ${expired} expired during the restore`
+  const sentence = `${dryRun ? 'would restore' : 'restored'} ${keys} keys as of ${takenAt}${describe(result)}${losses}${expiries}`
   const columns = Object.entries(result).map(([name, value]): Column<Result> => ({ name, value: () => value }))
   const listed = keptDifferentKeys?.map((key) => {
     const text = utf8Decode(latin1ToBytes(key))

@@ -66,6 +66,7 @@ export type Area =
   | 'backup origins'
   | 'certificates'
   | 'undo'
+  | 'restored TTLs'
   | 'resume'
   | 'transfer'
   | 'feeds'
@@ -238,6 +239,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   'backup origins': ['test/tools/backup/origins.core.test.ts'],
   certificates: ['test/diagnostics/certificates.test.ts', 'test/tools/provision/provision.test.ts'],
   undo: ['test/tools/backup/diff.core.test.ts', 'test/tools/backup/restore/collections.core.test.ts'],
+  'restored TTLs': ['test/tools/transfer/remaining-ttl.core.test.ts'],
   resume: ['test/tools/commands/transfer/import.core.test.ts', 'test/tools/transfer/resume-target.core.test.ts'],
   backup: [
     'test/tools/backup/lease.test.ts',

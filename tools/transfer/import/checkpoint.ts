@@ -23,6 +23,8 @@ export interface Checkpoint {
   /** The digest of the input file, and the `--if-absent` flag. A stored checkpoint may lack both. */
   readonly sha256: string | undefined
   readonly ifAbsent: boolean
+  /** The wall time from which `expiresIn` counts. A stored checkpoint may lack it. */
+  readonly startedMs: number | undefined
 }
 
 export class CheckpointFile {
@@ -122,11 +124,13 @@ function parse(text: string): Checkpoint | undefined {
       cluster = [],
       sha256,
       ifAbsent,
+      startedMs,
     } = JSON.parse(text) as Partial<Record<keyof Checkpoint, unknown>>
     if (!isCount(size) || !isCount(offset) || !isCount(lines) || !isCount(keys)) return undefined
     if (sha256 !== undefined && typeof sha256 !== 'string') return undefined
+    if (startedMs !== undefined && typeof startedMs !== 'number') return undefined
     return Array.isArray(cluster)
-      ? { size, offset, lines, keys, cluster, sha256, ifAbsent: ifAbsent === true }
+      ? { size, offset, lines, keys, cluster, sha256, ifAbsent: ifAbsent === true, startedMs }
       : undefined
   } catch {
     // The file is not a checkpoint.

@@ -1,7 +1,7 @@
 /** Groups the lines of an import into batches. */
 import type { Key } from '../../../shard-map/index.ts'
 import { BATCH_BYTES_MAX, BATCH_OPS_MAX, type Put, writeBytes } from '../batches.ts'
-import { putOfLine } from './line.ts'
+import { type LineOptions, putOfLine } from './line.ts'
 import { InvalidLineError, type Line } from './line-file.ts'
 
 export interface Batch {
@@ -16,7 +16,7 @@ export interface Batch {
  */
 export async function* batchesOf(
   lines: AsyncIterable<Line>,
-  warn?: (message: string) => void,
+  options: LineOptions = {},
   putsMax = BATCH_OPS_MAX,
 ): AsyncGenerator<Batch> {
   const puts = new Map<Key, Put>()
@@ -27,7 +27,7 @@ export async function* batchesOf(
     puts.size === 0 || (puts.size < putsMax && bytes + writeBytes(put) <= BATCH_BYTES_MAX && !puts.has(put.key))
   try {
     for await (const line of lines) {
-      const put = putOfLine(line, warn)
+      const put = putOfLine(line, options)
       if (put !== undefined && last !== undefined && !fits(put)) {
         yield { puts: [...puts.values()], last }
         puts.clear()

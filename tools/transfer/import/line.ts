@@ -7,8 +7,15 @@ const FIELDS = new Set(['key', 'keyEncoding', 'value', 'encoding', 'expiresIn', 
 const ETCD_COUNTERS = new Set(['create_revision', 'mod_revision', 'version'])
 const CONSUL_FIELDS = new Set(['key', 'flags', 'value', 'namespace', 'partition'])
 
-/** Returns undefined for an empty line, and reports ignored fields and ambiguous values. Throws `InvalidLineError`. */
-export function putOfLine({ text, number }: Line, warn?: (message: string) => void): Put | undefined {
+export interface LineOptions {
+  /** Receives reports of ignored fields and ambiguous values. */
+  readonly warn?: (message: string) => void
+  /** The wall time from which `expiresIn` counts. A `ttl` counts from its write, because a stream may never end. */
+  readonly startedMs?: number
+}
+
+/** Returns undefined for an empty line. Throws `InvalidLineError`. */
+export function putOfLine({ text, number }: Line, { warn, startedMs }: LineOptions = {}): Put | undefined {
   if (text.trim() === '') return undefined
   const refuse = (why: string): InvalidLineError => new InvalidLineError(number, why)
   const line = fromEtcd(parse(text, refuse), refuse)
@@ -39,6 +46,7 @@ export function putOfLine({ text, number }: Line, warn?: (message: string) => vo
     value: Buffer.from(value, isValueBase64 ? 'base64' : 'utf8'),
     condition: { kind: 'none' },
     ttlSeconds: ttlOfLine(line, refuse),
+    ttlStartMs: line.expiresIn === undefined ? undefined : startedMs,
   }
 }
 

@@ -179,7 +179,7 @@ test('a failed or interrupted import prints a resume command, which completes it
     gateway.misbehaviour = undefined
     const resumed = await flotilla(['import', file, '--resume'])
     assert.deepEqual([resumed.exitCode, resumed.stderr, gateway.records.size], [0, '', 1300])
-    assert.deepEqual(JSON.parse(resumed.stdout), { file, lines: 1300, keys: 800, skipped: 0 })
+    assert.deepEqual(JSON.parse(resumed.stdout), { file, lines: 1300, keys: 800, skipped: 0, expired: 0 })
     assert.equal(stored().k1299, 'wäre 1299')
     assert.deepEqual(readdirSync(folder), ["one's own.ndjson"])
   }
