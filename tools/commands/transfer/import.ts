@@ -295,17 +295,7 @@ async function check(session: Session, lines: AsyncIterable<Line>, size: number)
 
 async function putLines(
   session: Session,
-  {
-    file,
-    lines,
-    size,
-    sha256,
-    checkpoint,
-    exporter,
-    cluster,
-    linesBefore,
-    startedMs = session.context.clock.wallMs(),
-  }: Source,
+  { file, lines, size, sha256, checkpoint, exporter, cluster, linesBefore, startedMs: resumedMs }: Source,
   { ifAbsent, isResumed }: ImportOptions,
 ): Promise<Imported> {
   const progress = new ProgressLine(session.context, 'imported')
@@ -324,6 +314,7 @@ async function putLines(
   let isCompared = isResumed
   const isIngested = !ifAbsent && (size ?? 0) >= LARGE_FILE_BYTES
   const collections = await collectionWarner(session, progress, ifAbsent)
+  const startedMs = resumedMs ?? session.context.clock.wallMs()
   try {
     for await (const batch of batchesOf(
       lines,

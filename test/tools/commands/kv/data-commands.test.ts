@@ -65,7 +65,7 @@ test('export and import preserve the remaining TTL', async () => {
   await flotilla(['put', 'b', '2'])
   const { stdout } = await flotilla(['export'])
   gateway.records.clear()
-  const imported = await flotilla(['import', '-'], { stdin: Buffer.from(stdout) })
+  const imported = await flotilla(['import', '-'], { stdin: Buffer.from(stdout), wallMs: () => 0 })
   assert.equal(imported.exitCode, 0, imported.stderr)
   assert.deepEqual(
     [...gateway.records].map(([key, { expiresIn }]) => [key, expiresIn]),
@@ -75,7 +75,7 @@ test('export and import preserve the remaining TTL', async () => {
     ],
   )
   const line = (expiresIn: unknown): Buffer => Buffer.from(JSON.stringify({ key: 'c', value: '3', expiresIn }))
-  await flotilla(['import', '-'], { stdin: line(0) })
+  await flotilla(['import', '-'], { stdin: line(0), wallMs: () => 0 })
   assert.equal(gateway.records.get('c')?.expiresIn, 1, 'its time was up, and it was still there')
   const refused = await flotilla(['import', '-'], { stdin: line('30 s') })
   assert.equal(refused.exitCode, 2)
