@@ -4,8 +4,7 @@
  */
 import type { Key } from '../../../shard-map/index.ts'
 import { FlotillaError } from '../../../src/protocol/error-api/index.ts'
-import { isSameIndex } from '../../../src/recipes/collection/definition.ts'
-import { DEFINITION, type Index, parseDefinition } from '../../../src/recipes/collection/index.ts'
+import { DEFINITION, type Index, isSameIndex, parseDefinition } from '../../../src/recipes/collection/index.ts'
 import type { Put } from '../batches.ts'
 import type { IndexChange } from './rebuild-warning.ts'
 
