@@ -40,7 +40,7 @@ class BulkWriter {
       const first = present(run[0], 'a write')
       if (run.length > 1) {
         const version = await catalog.forWrites(request)
-        if (olds.length === 0)
+        if (olds.length < 2)
           olds = await catalog.readRecords(
             run.map(({ id }) => id),
             request(),
@@ -64,7 +64,10 @@ class BulkWriter {
         this.#sizeMax = Math.ceil(run.length / 2)
         return undefined
       })
-      size = Math.min(this.#sizeMax, results !== undefined ? 2 * size : isGuess ? size : Math.ceil(run.length / 2))
+      size = Math.min(
+        this.#sizeMax,
+        results !== undefined ? 2 * results.length : isGuess ? size : Math.ceil(run.length / 2),
+      )
       olds = results === undefined ? [] : olds.slice(results.length)
       for (const { existed, text } of results ?? []) {
         done++

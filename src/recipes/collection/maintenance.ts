@@ -215,7 +215,7 @@ export async function clear(catalog: Catalog, options: RequestOptions): Promise<
     for (const { key, value } of items) {
       const id = layout.idOf(key)
       if (id === undefined) continue
-      const { deletes, releases } = entryChanges(catalog, indexes, id, value, undefined)
+      const { deletes, releases } = entryChanges(catalog, indexes, { id }, value, undefined)
       keys.push(...deletes)
       for (const entry of releases) released.set(entry, [...(released.get(entry) ?? []), id])
     }

@@ -3,48 +3,63 @@
  * caller saw of it, and `next` is what the caller made of that. A merge restores what the caller could not see: the fields
  * that a schema drops, and the digits that a double loses.
  *
- * The elements of an array have no identity, so only unchanged ones are recognised, wherever they have moved. Where that
- * is not enough, the write is rejected.
+ * The elements of an array have no identity, so only unchanged ones are recognised: in their place, or shifted by mere
+ * insertions or mere removals. Any other move could be an edit. Where that is not enough, the write is rejected.
  */
 import { invalidArgument } from '../../client/index.ts'
 import { hasLiterals, isJsonObject, mapFields, own, parseExact } from './record-json.ts'
 import { isSame, type Path } from './schema-output.ts'
 
 /** Keeps the stored form of what did not change, and the fields that the schema does not know. */
-export function merged(
-  stored: unknown,
-  base: unknown,
-  next: unknown,
-  mergesElements: boolean,
-  path: Path = [],
-): unknown {
-  if (stored === undefined) return next
-  if (isJsonObject(stored) && isJsonObject(base) && isJsonObject(next))
-    return mapFields(Object.keys({ ...stored, ...next }), (name) =>
-      merged(own(stored, name), own(base, name), own(next, name), mergesElements, [...path, name]),
-    )
-  if (!Array.isArray(stored) || !Array.isArray(base) || !Array.isArray(next)) return isSame(base, next) ? stored : next
-  if (!mergesElements || stored.length !== base.length) {
-    if (isSame(base, next)) return stored
-    if (next.length > 0) requireNoHiddenField(stored, base, path)
+export function merged(record: unknown, seen: unknown, wanted: unknown, mergesElements: boolean): unknown {
+  const gone: Parameters<typeof requireNoHiddenField>[] = []
+  let hasNewPart = false
+  const replace = (stored: unknown, base: unknown, next: unknown, path: Path): unknown => {
+    if (isSame(base, next)) return stored === undefined ? next : stored
+    if (isContainer(stored) && base !== undefined) gone.push([stored, base, path])
+    hasNewPart ||= isContainer(next) && Object.keys(next).length > 0
     return next
   }
-  const origins = originsOf(stored, base, next)
-  // A new element may be a changed copy of any that has gone.
-  if (origins.includes(undefined))
+  const merge = (stored: unknown, base: unknown, next: unknown, path: Path): unknown => {
+    if (isJsonObject(stored) && isJsonObject(base) && isJsonObject(next))
+      return mapFields(Object.keys({ ...stored, ...next }), (name) =>
+        merge(own(stored, name), own(base, name), own(next, name), [...path, name]),
+      )
+    if (
+      !mergesElements ||
+      !Array.isArray(stored) ||
+      !Array.isArray(base) ||
+      !Array.isArray(next) ||
+      stored.length !== base.length
+    )
+      return replace(stored, base, next, path)
+    const origins = originsOf(stored, base, next).map(({ i, isCertain }) => (isCertain ? i : undefined))
     for (const i of new Set(base.keys()).difference(new Set(origins)))
-      requireNoHiddenField(stored[i], base[i], [...path, i])
-  return origins.map((i, at) => (i === undefined ? next[at] : merged(stored[i], base[i], next[at], true, [...path, i])))
+      replace(stored[i], base[i], undefined, [...path, i])
+    return origins.map((i, at) =>
+      i === undefined
+        ? replace(undefined, undefined, next[at], path)
+        : merge(stored[i], base[i], next[at], [...path, i]),
+    )
+  }
+  const result = merge(record, seen, wanted, [])
+  // A new part may be a changed copy of any that has gone.
+  if (hasNewPart) for (const part of gone) requireNoHiddenField(...part)
+  return result
+}
+
+function isContainer(value: unknown): value is object {
+  return isJsonObject(value) || Array.isArray(value)
 }
 
 /** Throws if `stored` has a value that its reader has not seen. */
 export function requireNoHiddenField(stored: unknown, base: unknown, path: Path = []): void {
-  if (base === undefined && stored !== null)
+  if (base === undefined)
     throw invalidArgument(
       `the update would erase the stored field ${JSON.stringify(path.join('.'))}, which the schema does not know`,
       'add that field to the schema, or keep unknown fields as z.looseObject does; to erase it, use put or migrate',
     )
-  if (typeof stored !== 'object' || stored === null || typeof base !== 'object') return
+  if (!isContainer(stored) || !isContainer(base)) return
   for (const [name, value] of Object.entries(stored)) requireNoHiddenField(value, own(base, name), [...path, name])
 }
 
@@ -59,22 +74,31 @@ export function withStoredNumbers(oldText: string, newText: string): string {
       return mapFields(Object.keys(next), (name) => restore(own(stored, name), own(base, name), next[name], isCertain))
     if (Array.isArray(next)) {
       const origins = Array.isArray(stored) && Array.isArray(base) ? originsOf(stored, base, next) : []
-      // The position of a changed element is only a guess, which is enough for a spelling such as 1.0.
+      // A guess is enough for a spelling such as 1.0.
       return next.map((element, at) => {
-        const i = origins[at]
-        return restore(own(stored, i ?? at), own(base, i ?? at), element, isCertain && i !== undefined)
+        const { i = at, isCertain: isSure = false } = origins[at] ?? {}
+        return restore(own(stored, i), own(base, i), element, isCertain && isSure)
       })
     }
-    if (typeof next !== 'number') return next
-    const spellings = [...(longNumbers.get(next) ?? [])]
-    if (base === next && (isCertain || spellings.length === 0)) return stored
-    if (spellings.length <= 1) return JSON.rawJSON(spellings[0] ?? String(next))
+    const number = typeof next === 'string' && isRounded(next) && !oldText.includes(`"${next}"`) ? Number(next) : next
+    if (typeof number !== 'number') return next
+    const spellings = [...(longNumbers.get(number) ?? [])]
+    if (base === number && (isCertain || spellings.length === 0))
+      spellings.splice(0, spellings.length, JSON.stringify(stored))
+    const [spelling] = spellings
+    if (spelling === undefined) return next
+    if (spellings.length === 1) return typeof next === 'string' ? spelling : JSON.rawJSON(spelling)
     throw invalidArgument(
       `the write moves or removes one of the stored numbers ${spellings[0]} and ${spellings[1]}, which JavaScript cannot tell apart`,
       'store such numbers as strings, or replace the record through POST /collections/put',
     )
   }
   return JSON.stringify(restore(record, JSON.parse(oldText), JSON.parse(newText), true))
+}
+
+/** Whether the text may be a long integer that the caller saw rounded, and has converted to a string. */
+function isRounded(text: string): boolean {
+  return /^-?\d{16,21}$/.test(text) && (String(Number(text)) === text || String(BigInt(Number(text))) === text)
 }
 
 /** Collects, by value, the spellings of the numbers that have more digits than a double is sure to keep. */
@@ -86,12 +110,12 @@ function collectLongNumbers(value: unknown, found: Map<number, Set<string>>): vo
     found.set(Number(source), (found.get(Number(source)) ?? new Set<string>()).add(source))
 }
 
-/** For each new element, the position of the old one that it equals, if that is certain. */
+/** For each new element, the position of the old one that it equals. */
 function originsOf(
   stored: readonly unknown[],
   base: readonly unknown[],
   next: readonly unknown[],
-): (number | undefined)[] {
+): { readonly i: number | undefined; readonly isCertain: boolean }[] {
   const before = Map.groupBy(base.keys(), (i) => sortedJson(base[i]))
   const origins = next.map((): number | undefined => undefined)
   for (const [text, after] of Map.groupBy(next.keys(), (at) => sortedJson(next[at]))) {
@@ -100,7 +124,9 @@ function originsOf(
     if (after.length < equal.length && new Set(equal.map((i) => sortedJson(stored[i]))).size > 1) continue
     for (const [k, at] of after.entries()) origins[at] = equal[k]
   }
-  return origins
+  const found = origins.filter((i) => i !== undefined)
+  const isShift = found.length === Math.min(base.length, next.length) && found.every((i, k) => i > (found[k - 1] ?? -1))
+  return origins.map((i, at) => ({ i, isCertain: i === at || (i !== undefined && isShift) }))
 }
 
 export function sortedJson(value: unknown): string {

@@ -204,7 +204,7 @@ async function withTimes(reader: Reader<unknown>, query: Query): Promise<Query> 
     if (sample === undefined || index === undefined) return query
     const read = await Promise.try(reader.decode, sample.id, sample.bytes).catch(() => undefined)
     forms = timeFormsOf(index, sample.json, read)
-    timeForms.set(index, forms)
+    if (read !== undefined) timeForms.set(index, forms)
   }
   return withStoredTimes(present(index, 'the index'), forms, query)
 }

@@ -6,13 +6,14 @@ import { isDate } from '../../base/index.ts'
 import { invalidArgument } from '../../client/index.ts'
 import type { Declaration } from './definition.ts'
 import type { Query } from './query-range.ts'
-import { fieldOf, isJsonObject, mapFields } from './record-json.ts'
+import { fieldOf, isJsonObject, mapFields, own } from './record-json.ts'
 
-/** `date` is a `Date` for readers, and `instant` is its JSON. `day` has no time of day. */
-export type TimeForm = 'date' | 'instant' | 'day' | 'number' | 'other'
+/** `date` is a `Date` for readers, `instant` is its JSON, and `utc` any other time in UTC. `day` has no time of day. */
+export type TimeForm = 'date' | 'instant' | 'utc' | 'day' | 'number' | 'other'
 
 const DAY = /^\d{4}-\d\d-\d\d$/
 const ZONED = /^\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:?\d\d)$/
+const UTC = /(Z|\+00:?00)$/
 const JSON_DATE = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/
 /** As milliseconds, these are in the years 1973 and 5138. */
 const TIMESTAMP_MIN = 1e11
@@ -30,11 +31,14 @@ function isTime(value: unknown): value is Date | number | string {
 }
 
 /** The form of each field of the index, in a record as it is stored and as it is read. */
-export function timeFormsOf({ fields }: Declaration, stored: unknown, read: unknown): TimeForm[] {
+export function timeFormsOf({ fields, defaults }: Declaration, stored: unknown, read: unknown): TimeForm[] {
   return fields.map((field) => {
-    const [value, seen] = [stored, read].map((record) => [fieldOf(record, field)].flat()[0])
+    const [value, seen] = [stored, read].map((record) =>
+      [fieldOf(record, field) ?? own(defaults, field)].flat().find((each) => each !== null),
+    )
     if (typeof value !== 'string') return typeof value === 'number' ? 'number' : 'other'
-    return JSON_DATE.test(value) ? (isDate(seen) ? 'date' : 'instant') : DAY.test(value) ? 'day' : 'other'
+    if (JSON_DATE.test(value)) return isDate(seen) ? 'date' : 'instant'
+    return DAY.test(value) ? 'day' : ZONED.test(value) && UTC.test(value) ? 'utc' : 'other'
   })
 }
 
@@ -44,8 +48,14 @@ export function withStoredTimes({ fields }: Declaration, forms: readonly TimeFor
     if (!isTime(value)) return value
     const form = forms[fields.indexOf(field ?? '')]
     const isZoned = typeof value === 'string' && ZONED.test(value)
-    // Other strings of an `instant` field may be spelt differently, and must stay possible to match.
-    if (form === 'date' || (form === 'instant' && isBound && isZoned)) return new Date(value)
+    if (form === 'date') return new Date(value)
+    if (isBound && isZoned && (form === 'instant' || (form === 'utc' && !UTC.test(value)))) return new Date(value)
+    // Records may spell the same time in several ways.
+    if (!isBound && ((form === 'instant' && isZoned && !JSON_DATE.test(value)) || (form === 'utc' && isDate(value))))
+      throw invalidArgument(
+        `the field ${field} holds times in another form than the one to match`,
+        form === 'utc' ? 'pass the string as it is stored' : 'pass a Date',
+      )
     if (form === 'day' && (isDate(value) || isZoned))
       throw invalidArgument(
         `the field ${field} holds days, which a time does not match`,

@@ -75,8 +75,12 @@ export class Records<Value, Input> {
         : JSON.parse(oldText)
       if (value === undefined) return undefined
       const text = await this.#codec.encode(value as Input)
-      const output = this.hasSchema ? await this.#codec.decode(utf8Encode(text), key) : undefined
-      const form = this.hasSchema ? await indexedForm(this.#codec, JSON.parse(text), output, indexes) : JSON.parse(text)
+      let form: unknown = JSON.parse(text)
+      if (this.hasSchema) {
+        const read = (json: string) => Promise.try(this.#codec.decode, utf8Encode(json), key)
+        const migrated = change && { from: await read(oldText).catch(() => undefined) }
+        form = await indexedForm(this.#codec, form, await read(text), indexes, migrated)
+      }
       return sortedJson(form) === sortedJson(JSON.parse(oldText)) ? undefined : JSON.stringify(form)
     }
     return async (old = new Uint8Array(), indexes) => {

@@ -13,7 +13,7 @@
  */
 import { utf8Encode } from '../../base/index.ts'
 import { invalidArgument } from '../../client/index.ts'
-import type { Index } from './layout.ts'
+import { ENTRIES_MAX, type Index } from './layout.ts'
 import { merged, requireNoHiddenField } from './merge.ts'
 import { fieldOf, own } from './record-json.ts'
 import { type Decoder, InputSearch } from './schema-inputs.ts'
@@ -81,18 +81,24 @@ function hiddenFields(stored: unknown, base: unknown): string[][] {
   )
 }
 
-/** Returns a stored record whose indexed fields are as readers see them. That is `stored` itself if they already are. */
+/**
+ * Returns a stored record whose indexed fields are as readers see them. That is `stored` itself if they already are.
+ * `migrated` has the output before a migration's function ran, if the schema accepted that record.
+ */
 export async function indexedForm(
   codec: Decoder,
   stored: unknown,
   value: unknown,
   indexes: readonly Index[],
+  migrated?: { readonly from: unknown },
 ): Promise<unknown> {
   const search = new InputSearch(codec, stored, value, 'store')
   if (misreadFields(search.output, stored, indexes).length === 0) return stored
   // A record that lacks a generated default never reads back.
   const input = (await search.readsBack(stored)) ? undefined : await search.find()
-  return await indexable(search, input === undefined ? stored : merged(stored, input, input, true), indexes, 'migrate')
+  const form = input === undefined ? stored : merged(stored, input, input, true)
+  const before = migrated?.from === undefined ? search.output : new Output(migrated.from)
+  return await indexable(search, form, indexes, migrated === undefined ? 'normalise' : 'update', before)
 }
 
 /** Describes a default of the index that the schema contradicts, as far as this record can show it. */
@@ -153,7 +159,8 @@ async function indexable(
   search: InputSearch,
   input: unknown,
   indexes: readonly Index[],
-  call: 'put' | 'update' | 'migrate',
+  call: 'put' | 'update' | 'normalise',
+  before = search.output,
 ): Promise<unknown> {
   const { output } = search
   let form = input
@@ -162,8 +169,8 @@ async function indexable(
     const stored = fieldOf(form, field) ?? undefined
     const seen = path.reduce(childOf, output.tree)
     const wanted = jsonOf(seen) ?? seen ?? undefined
-    if (call === 'update' && stored !== undefined && (await search.readsBack(withField(form, path, { '': null }))))
-      continue
+    const isUnchanged = call === 'update' && stored !== undefined && isSame(path.reduce(childOf, before.tree), seen)
+    if (isUnchanged && (await isReplaced(search, form, path, wanted))) continue
     // A field that the schema does not know must stay, although the record would read the same without it.
     if (call !== 'put' && seen === undefined && (output.isOpaque || isInputOnly(output, path, stored))) continue
     const candidate = withField(form, path, jsonOf(seen))
@@ -176,6 +183,21 @@ async function indexable(
       )
   }
   return form
+}
+
+/** Whether the record reads the same with nonsense in place of the field, or of one of its misread elements. */
+async function isReplaced(
+  search: InputSearch,
+  form: unknown,
+  path: readonly string[],
+  wanted: unknown,
+): Promise<boolean> {
+  const stored = path.reduce(own, form)
+  const nonsense = { '': null }
+  const misread = Array.isArray(stored) ? [...stored.keys()].filter((i) => !isSame(stored[i], own(wanted, i))) : []
+  for (const probe of [nonsense, ...misread.slice(0, ENTRIES_MAX).map((i) => (stored as unknown[]).with(i, nonsense))])
+    if (await search.readsBack(withField(form, path, probe))) return true
+  return false
 }
 
 /** Whether the schema converts a stored field to another type, or consumes it. Such a field is indexed as given. */

@@ -23,9 +23,10 @@ import {
   txScopeOf,
 } from '../../client/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
+import { isTooLarge } from './batches.ts'
 import { type Catalog, definitionText, type Stored, type Version, withoutIndexes } from './definition.ts'
-import { entryTtl, type Index, type Layout } from './layout.ts'
-import { fieldOf, isJsonObject, parseExact, parseRecord, recordText } from './record-json.ts'
+import { type Entries, entryTtl, type Index, type Layout } from './layout.ts'
+import { fieldOf, hasLiterals, isJsonObject, parseExact, parseRecord, recordText } from './record-json.ts'
 
 export interface Write {
   readonly id: string
@@ -39,6 +40,8 @@ export interface Write {
   readonly ttl: number | undefined
   readonly keepsTtl: boolean
   readonly ifRevision?: number | undefined
+  /** Leaves the entries that the record no longer has, as extra ones. */
+  readonly leavesEntries?: boolean
 }
 
 export interface Written {
@@ -98,7 +101,21 @@ export function toTxSource({ scope: { namespace } }: Catalog, hooks: CommitHooks
 
 export async function writeAlone(catalog: Catalog, write: Write, options: TransactOptions): Promise<Written> {
   const request = catalog.deadline(options, LIMITS.requestTimeoutMsDefault)
-  const { ifHolding } = options
+  try {
+    return await writeOnce(catalog, write, request, options)
+  } catch (error) {
+    if (!isTooLarge(error) || !catalog.latest.indexes.some(({ multiEntry }) => multiEntry)) throw error
+    // The old and the new entries lie in too many shards, but the new ones alone cannot.
+    return await writeOnce(catalog, { ...write, leavesEntries: true }, request, options)
+  }
+}
+
+async function writeOnce(
+  catalog: Catalog,
+  write: Write,
+  request: () => RequestOptions,
+  { ifHolding }: TransactOptions,
+): Promise<Written> {
   if (ifHolding === undefined) {
     const read = (): Promise<Stored | undefined> => catalog.client.getEntry(catalog.layout.record(write.id), request())
     // A call that changes nothing must not store the definition.
@@ -214,7 +231,7 @@ function predict(
     return { write, written, conditions: [], operations: [], unread: [], keys: [], kept: [], bytes: 0 }
   let changes: EntryChanges
   try {
-    changes = entryChanges(catalog, version.definition.indexes, id, old?.value, text)
+    changes = entryChanges(catalog, version.definition.indexes, write, old?.value, text)
   } catch {
     // The index that rejects the record may have been dropped.
     return undefined
@@ -334,7 +351,7 @@ export async function writeIn(catalog: Catalog, source: TxSource, write: Write):
   const text = await write.next(old, catalog.bindingOf(definition))
   if (text === undefined && kind !== 'del') return { existed: true, text }
   const value = text === undefined ? undefined : toValue(text)
-  const changes = entryChanges(catalog, definition.indexes, id, old, text)
+  const changes = entryChanges(catalog, definition.indexes, write, old, text)
   const absolute = absoluteKey(catalog, id)
   const oldTtl = async (): Promise<number | undefined> =>
     state.ttls.has(absolute) ? state.ttls.get(absolute) : (await readAgain())?.expiresIn
@@ -392,23 +409,35 @@ async function resolveUnique(
 export function entryChanges(
   catalog: Catalog,
   indexes: readonly Index[],
-  id: string,
+  { id, leavesEntries }: Pick<Write, 'id' | 'leavesEntries'>,
   oldBytes: Uint8Array | undefined,
   newText: string | undefined,
 ): EntryChanges {
   const changes: EntryChanges = { puts: [], deletes: [], claims: [], releases: [], abandoned: [] }
   if (indexes.length === 0) return changes
-  const [old, next] = [recordText(oldBytes), newText].map(parseExact)
+  const oldText = recordText(oldBytes)
+  const old = parseExact(oldText)
+  const next = parseExact(newText)
   if (next === undefined && newText !== undefined) throw invalidArgument('a record must not be nested so deeply')
-  const [befores = [], afters = []] = [old, next].map((record) => catalog.layout.entriesOf(indexes, id, record))
+  const { layout } = catalog
+  const befores = layout.entriesOf(indexes, id, old)
+  const afters = layout.entriesOf(indexes, id, next)
+  // 0.7.0 indexed a long integer as the nearest double. Readers still use that entry, so it must follow its record.
+  const keysOf = (entries: Entries = [], index: Index, text = ''): string[] =>
+    Array.isArray(entries) ? entries : hasLiterals(text) ? layout.keysOf(index, id, JSON.parse(text)) : []
   for (const [i, index] of indexes.entries()) {
-    const [before = [], after = []] = [befores[i], afters[i]]
-    if (!Array.isArray(after) && (Array.isArray(before) || fieldsText(index, old) !== fieldsText(index, next))) {
-      if (catalog.isBinding(index)) throw after
+    if (
+      !Array.isArray(afters[i]) &&
+      (Array.isArray(befores[i]) || fieldsText(index, old) !== fieldsText(index, next))
+    ) {
+      if (catalog.isBinding(index)) throw afters[i]
       changes.abandoned.push(index)
+      continue
     }
-    const [had = [], has = []] = [before, after].map((entries) => (Array.isArray(entries) ? entries : []))
-    for (const key of had) if (!has.includes(key)) (index.unique ? changes.releases : changes.deletes).push(key)
+    const had = keysOf(befores[i], index, oldText)
+    const has = keysOf(afters[i], index, newText)
+    for (const key of leavesEntries ? [] : had)
+      if (!has.includes(key)) (index.unique ? changes.releases : changes.deletes).push(key)
     // An unchanged entry is written too, because it may be missing or need another TTL.
     for (const key of has)
       if (index.unique) changes.claims.push({ index, key, isUnchanged: had.includes(key) })

@@ -1,6 +1,8 @@
 /** Many records at once: `putMany`, `migrate`, `scan`, and the requests that they and maintenance need. */
 import assert from 'node:assert/strict'
+import { mock } from 'node:test'
 import { z } from 'zod'
+import { Catalog } from '../../../src/recipes/collection/definition.ts'
 import { Collection, type Progress } from '../../../src/recipes/index.ts'
 import {
   assertClean,
@@ -60,6 +62,15 @@ collectionTest('putMany writes in order, up to the record that stops it', async 
   assert.ok((await db.getEntry('users/id/g'))?.expiresIn)
   for (const bad of [{ a: {} }, 'ab', [{ id: 'a' }], null]) await assert.rejects(users.putMany(bad as never), INVALID)
   await assertClean(users)
+})
+
+collectionTest('putMany needs a bounded number of reads per repeated id', async ({ db, users }) => {
+  const ids = numbered(100).flatMap((id) => [id, id])
+  const read = mock.method(Catalog.prototype, 'readRecords')
+  await users.putMany(ids.map((id, age) => [id, user(id, age)] as const))
+  read.mock.restore()
+  assert.ok(read.mock.calls.flatMap((call) => call.arguments[0]).length < 5 * ids.length)
+  assert.deepEqual([await users.get('u0099'), (await entriesOf(db)).length], [user('u0099', 199), 200])
 })
 
 collectionTest('putMany and scan take records that fill many requests', async ({ users }) => {

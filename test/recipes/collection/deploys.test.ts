@@ -9,6 +9,7 @@ import {
   collectionTest,
   dump,
   EMAIL,
+  entriesOf,
   INVALID,
   idsOf,
   NOT_READY,
@@ -52,6 +53,32 @@ collectionTest('numbers that are equal as doubles stay apart, or the update is r
   )
 })
 
+collectionTest('an edit that looks like a move does not swap numbers', async ({ db }) => {
+  await db.put('users/id/1', '{"m":[{"id":9007199254740992,"on":false},{"id":9007199254740993,"on":true}]}')
+  const flip = ({ m }: Json) => ({ m: m.map((each: Json) => ({ ...each, on: !each.on })) })
+  await assert.rejects(new Collection<Json>(db, 'users').update('1', flip), /tell apart/)
+})
+
+collectionTest('a long number keeps its digits when it is converted to a string', async ({ db }) => {
+  await db.put('users/id/1', '{"a":369553424691494913,"b":[1234567890123456789],"c":"369553424691494901"}')
+  await new Collection(db, 'users').migrate((old) => ({
+    ...old,
+    a: String(old.a),
+    b: old.b.map((n: number) => `${BigInt(n)}`),
+  }))
+  assert.equal(await storedText(db), '{"a":"369553424691494913","b":["1234567890123456789"],"c":"369553424691494901"}')
+})
+
+collectionTest('the entry that 0.7.0 gave a long integer follows its record', async ({ db }) => {
+  const users = new Collection<Json>(db, 'users', { indexes: { n: { fields: ['n'] } } })
+  await users.put('1', { n: 2 ** 53 }, { ttl: 100 })
+  await db.put('users/id/1', '{"n":9007199254740993}', { ttl: 100 })
+  await users.update('1', (old) => old, { ttl: 100_000 })
+  assert.ok(Number((await entriesOf(db))[0]?.ttl) > 100_000)
+  await users.del('1')
+  assert.deepEqual(await entriesOf(db), [])
+})
+
 collectionTest('an index refuses an integer that it would round', async ({ db }) => {
   const indexes = { n: { fields: ['n'], unique: true } } as const
   const users = new Collection(db, 'users', { indexes })
@@ -82,6 +109,37 @@ collectionTest('an update that may erase an unknown field of an element is rejec
   }
   await users.update('1', ({ lines }) => ({ lines: lines.with(2, { qty: 4 }) }))
   assert.equal(await storedText(db), stored.replace('3', '4'))
+})
+
+collectionTest('an unknown field is not lost to a move, or to an edit that looks like one', async ({ db }) => {
+  const lines = z.array(z.object({ qty: z.number() }))
+  const users = new Collection(db, 'users', { schema: z.object({ lines, saved: lines.optional() }) })
+  await db.put('users/id/1', '{"lines":[{"qty":2},{"qty":1,"discount":null}]}')
+  const [one, two] = [{ qty: 1 }, { qty: 2 }]
+  for (const next of [{ lines: [one, one] }, { lines: [one, two] }, { lines: [two], saved: [one] }])
+    await assert.rejects(
+      users.update('1', () => next),
+      { ...INVALID, message: /lines\.1\.discount/ },
+    )
+  await users.update('1', () => ({ lines: [{ qty: 3 }, two, one] }))
+  await users.update('1', () => ({ lines: [one] }))
+  assert.equal(await storedText(db), '{"lines":[{"qty":1,"discount":null}]}')
+})
+
+collectionTest('only migrate without a function overwrites a value that the schema replaces', async ({ db }) => {
+  const known = z.enum(['a', 'b']).catch('b')
+  const schema = z
+    .object({ one: known, many: z.array(known), name: z.string() })
+    .transform((old) => ({ ...old, key: old.name }))
+  const indexes = { i: { fields: ['one', 'many', 'key' as never], multiEntry: true } } as const
+  const users = new Collection(db, 'users', { schema, indexes })
+  await users.build()
+  await db.put('users/id/1', '{"one":"z","many":["a","z"],"name":"n","key":"n"}')
+  await users.update('1', (old) => old)
+  await users.migrate((old) => ({ ...old, name: 'm' }))
+  assert.equal(await storedText(db), '{"one":"z","many":["a","z"],"name":"m","key":"m"}')
+  await users.migrate()
+  assert.equal(await storedText(db), '{"one":"b","many":["a","b"],"name":"m","key":"m"}')
 })
 
 collectionTest('an update of a renamed field keeps the fields that the schema does not know', async ({ db }) => {
@@ -277,6 +335,22 @@ collectionTest('a time in a query takes the stored form, or is refused', async (
   await assert.rejects(events.list({ index: 'day', from: ten }), { ...INVALID, message: /holds days/ })
   await assert.rejects(events.list({ index: 'ms', from: ten as never }), { ...INVALID, message: /holds numbers/ })
   assert.equal(await events.count({ index: 'day', where: { day: '2027-03-03' } }), 3)
+})
+
+collectionTest('a time that is stored as text is matched only in its own form', async ({ db }) => {
+  const indexes = {
+    json: { fields: ['json'] },
+    utc: { fields: ['utc'] },
+    day: { fields: ['day'], defaults: { day: '2027-01-01' } },
+  }
+  const events = new Collection(db, 'events', { indexes })
+  const utc = '2027-03-03T10:00:00Z'
+  await events.put('1', { json: new Date(utc), utc })
+  await assert.rejects(events.count({ index: 'json', where: { json: utc } }), { ...INVALID, hint: 'pass a Date' })
+  await assert.rejects(events.count({ index: 'utc', where: { utc: new Date(utc) } }), INVALID)
+  await assert.rejects(events.count({ index: 'day', from: new Date(utc) }), /holds days/)
+  assert.equal(await events.count({ index: 'utc', from: '2027-03-03T11:00:00+02:00' }), 1)
+  assert.equal(await events.count({ index: 'utc', where: { utc } }), 1)
 })
 
 collectionTest('a call that changes nothing does not bring back a deleted collection', async ({ db, users, spawn }) => {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import type { Client } from '../../../src/client/index.ts'
+import { type Client, invalid } from '../../../src/client/index.ts'
 import { foldCase } from '../../../src/recipes/collection/case-folding.ts'
 import { Collection } from '../../../src/recipes/index.ts'
 import {
@@ -85,6 +85,16 @@ collectionTest('a multi-entry index takes one array of scalars, and 60 entries p
     /at most 60 entries/,
   )
   await assertClean(users)
+})
+
+collectionTest('a write whose old and new entries span too many shards leaves the old ones', async ({ spawn }) => {
+  const process = spawn()
+  const users = new Collection(process.db, 'users', { indexes: TAGS })
+  await users.put('1', { tags: ['a', 'b'] })
+  const refuse = () => Promise.reject(invalid('BATCH_TOO_LARGE', 'a transaction over 71 shards'))
+  await process.interleave('txn', refuse, () => users.put('1', { tags: ['c'] }))
+  const counts = await Promise.all(['a', 'c'].map((tags) => users.count({ index: 'tags', where: { tags } })))
+  assert.deepEqual([counts, (await users.rebuild()).extra], [[0, 1], 2])
 })
 
 collectionTest('build, check and clear size their batches by entries', async ({ db }) => {
