@@ -32,6 +32,7 @@ export {
   toPolicy,
 } from './cluster-records.ts'
 export type { ClusterTime } from './cluster-time.ts'
+export { type CollectionName, splitCollectionName } from './collection-name.ts'
 export { contentHash } from './content-hash.ts'
 export { type CsvValue, csvRow, csvText } from './csv.ts'
 export { DEFAULTS } from './defaults.ts'
@@ -53,6 +54,7 @@ export { assertFlowLimits, FLOW, isBulk, type TrafficClass, trafficClassOf } fro
 export { fnv1a } from './fnv.ts'
 export { Histogram, quantileOf, SECONDS_BOUNDS } from './histogram.ts'
 export { INCREMENT_FAILURES, type Increment, type IncrementFailure, incremented, integerBytes } from './increment.ts'
+export { JsonScanner, jsonMember, jsonMembers, parseExactJson, parseJson } from './json-source.ts'
 export { hashOfKey, KeyMap } from './key-map.ts'
 export {
   hull,

@@ -7,6 +7,7 @@ import {
   type GatewayOptions,
   openGateway,
 } from '../gateway/index.ts'
+import { collectionRoutes } from './collections/index.ts'
 import { comparisonRoutes, rebuildRoutes } from './consistency/index.ts'
 import type { RouterWithFeatures } from './router.ts'
 import { storeCompactionRoutes } from './store-compaction/index.ts'
@@ -19,6 +20,7 @@ type Options = GatewayOptions & { readonly router: RouterWithFeatures }
 /** A route reads `router.admin` for each request, because a `FollowingRouter` replaces it with the cluster. */
 function featureRoutes({ router, settings }: Options): AddedRoutes {
   return {
+    afterQueues: collectionRoutes(),
     afterChanges: [usageRoute()],
     afterOperators: [...rebuildRoutes(router), ...storeCompactionRoutes(router)],
     afterKeptRanges: [...comparisonRoutes(router), ...recoveryRoutes(router)],

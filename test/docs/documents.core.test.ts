@@ -128,9 +128,16 @@ describe('example programs', () => {
 describe('Python examples', {
   skip: spawnSync(PYTHON, ['--version']).status !== 0 && 'python3 is not installed',
 }, () => {
+  async function addIndexes(endpoint: string, ...flags: string[]): Promise<void> {
+    const [commands = ''] = codeBlocks(textOf('docs/guides/python.md'), 'sh')
+    for (const command of commands.trim().split('\n'))
+      await run(process.execPath, [PROGRAM, ...command.split(' ').slice(1), '-e', endpoint, ...flags])
+  }
+
   it('print the documented output', async () => {
     const scripts = codeBlocks(textOf('docs/guides/python.md'), 'python')
-    assert.equal(scripts.length, 3)
+    assert.equal(scripts.length, 4)
+    await addIndexes(withAddresses('http://127.0.0.1:8080'))
     const options = { timeout: 60_000, env: { ...process.env, no_proxy: '127.0.0.1' } }
     for (const script of scripts) {
       const { stdout } = await run(PYTHON, ['-c', withAddresses(script)], options)
@@ -156,6 +163,7 @@ describe('Python examples', {
       (await db.admin.stores().catch(() => [])).some((store) => store.address === advertised),
     )
     await db.put('ready', '', { timeout: 60_000 })
+    await addIndexes(`https://${address}`, '--ca', path.join(folder, 'known'))
     for (const script of codeBlocks(textOf('docs/guides/python.md'), 'python')) {
       const runWith = (ca: string) =>
         run(PYTHON, ['-c', script.replaceAll('http://127.0.0.1:8080', `https://${address}`)], {

@@ -3,6 +3,8 @@ import assert from 'node:assert/strict'
 import { encode } from '@msgpack/msgpack'
 import { encodeBlock } from '../../src/chunks/binary-block.ts'
 import { RecordPacker } from '../../src/chunks/records.ts'
+import { connect } from '../../src/index.ts'
+import { Collection } from '../../src/recipes/index.ts'
 import { encodeToken } from '../../src/router/watch/watch-token.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import type { ProcessCluster } from '../support/process-cluster.ts'
@@ -100,6 +102,22 @@ function coordinationPairs(): Record<string, Pair> {
   }
 }
 
+function collectionPairs(): Record<string, Pair> {
+  const both = (name: string, fields: object): Pair => {
+    const [path, body] = [`/collections/${name}`, { collection: 'records', ...fields }]
+    return pair(path, { body }, path, { body: { ...body, priority: 1 }, ...INVALID })
+  }
+  return {
+    getRecord: both('get', { id: 'stored' }),
+    createRecord: both('create', { id: 'new', value: { n: 2 } }),
+    putRecord: both('put', { id: 'new', value: { n: 3 } }),
+    deleteRecord: both('del', { id: 'new' }),
+    findRecord: both('find', { index: 'n', where: { n: 1 } }),
+    listRecords: both('list', { limit: 1 }),
+    countRecords: both('count', {}),
+  }
+}
+
 export async function attemptsOf(cluster: ProcessCluster): Promise<Readonly<Record<string, Pair>>> {
   await cluster.resumeScheduler('drain')
   for (const key of ['a', 'b', 'm']) {
@@ -115,6 +133,8 @@ export async function attemptsOf(cluster: ProcessCluster): Promise<Readonly<Reco
   const follower = shard.replicas.find(({ store }) => store !== shard.leader)?.store
   const without = cluster.ids.find((id) => !shard.replicas.some(({ store }) => store === id))
   assert.ok(follower !== undefined && without !== undefined)
+  await using db = await connect(`http://${cluster.address('s1')}`)
+  await new Collection(db, 'records', { indexes: { n: { fields: ['n'], unique: true } } }).put('stored', { n: 1 })
   const opened = await cluster.http('s1', { method: 'POST', path: '/snapshots', body: '{}' })
   const snapshot = JSON.parse(opened.body.toString('utf8')) as { id: string }
   const readable = await cluster.http('s1', { method: 'POST', path: '/snapshots', body: '{}' })
@@ -162,6 +182,7 @@ export async function attemptsOf(cluster: ProcessCluster): Promise<Readonly<Reco
       ...INVALID,
     }),
     ...coordinationPairs(),
+    ...collectionPairs(),
     ...TOKEN_PAIRS,
     ...COMPARISON_PAIRS,
     ...ALIAS_PAIRS,

@@ -32,7 +32,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
   router: { uses: ['base', 'shard-map', 'machine', 'protocol'], types: ['transport'] },
   client: { uses: ['base', 'protocol'], types: ['shard-map', 'machine', 'router'] },
   executor: { uses: ['base', 'protocol', 'client'], types: ['shard-map', 'machine', 'router'] },
-  gateway: { uses: ['base', 'chunks', 'installation', 'shard-map', 'protocol'], types: ['router'] },
+  gateway: { uses: ['base', 'chunks', 'installation', 'shard-map', 'protocol', 'gateway-client'], types: ['router'] },
   bundling: { uses: [] },
   installation: { uses: [] },
   subprocess: { uses: [] },
@@ -50,6 +50,11 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
   },
   /** Not a folder: the rule of a feature's `job`, which works in the background through a router. */
   job: { uses: ['system', 'base', 'protocol', 'transport'], types: ['router', 'gateway', 'config'] },
+  /**
+   * Not a folder: the rule of a feature's `client`, which runs a recipe for that feature's routes. It keeps the client
+   * and the recipes out of `src/gateway` itself.
+   */
+  'gateway-client': { uses: ['base', 'protocol', 'client', 'recipes'], types: ['machine', 'router', 'gateway'] },
   node: {
     uses: [
       'installation',
@@ -99,7 +104,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
   'adapters/level': { uses: ['bundling', 'base', 'protocol', 'system', 'embed'], types: ['client'] },
   'adapters/keyv': { uses: ['base', 'client'] },
   'adapters/unstorage': { uses: ['base', 'client'] },
-  /** Application helpers built on `Client`. No other component imports them. */
+  /** Application helpers built on `Client`. No layer imports them. */
   recipes: { uses: ['base', 'protocol', 'client'] },
   /** The checkers need only `base`. The simulator is a composition root and also decodes state machine records. */
   testing: {
@@ -161,6 +166,7 @@ const LAYER_OF_ROLE: Readonly<Record<string, string>> = {
   router: 'router',
   routes: 'gateway',
   job: 'job',
+  client: 'gateway-client',
 }
 const FEATURE_INDEX = /^src\/features\/([\w-]+\/)?index\.ts$/
 const FEATURE_LIST = /^src\/features\/[\w-]+\.ts$/

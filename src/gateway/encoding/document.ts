@@ -32,7 +32,7 @@ export function responseTypeOf(accept: string | undefined, requestType: Document
 /** Throws INVALID_ARGUMENT when the bytes are not one document of the type. */
 export function decodeDocument(body: Uint8Array, type: DocumentType): unknown {
   if (body.length === 0) throw invalidArgument(`the request has no body; a ${type} document is expected`)
-  return type === 'json' ? decodeJson(body) : decodeMsgpack(body)
+  return type === 'json' ? decodeJsonText(jsonTextOf(body)) : decodeMsgpack(body)
 }
 
 /** Decodes a body that must be an object with only the `known` fields. */
@@ -44,9 +44,13 @@ export function encodeMsgpack(value: unknown): Uint8Array {
   return encode(value, { ignoreUndefined: true })
 }
 
-function decodeJson(body: Uint8Array): unknown {
+export function jsonTextOf(body: Uint8Array): string {
   const text = isAscii(body) ? bytesToLatin1(body) : utf8Decode(body)
   if (text === undefined) throw invalidArgument('the body is not valid UTF-8')
+  return text
+}
+
+export function decodeJsonText(text: string): unknown {
   checkJsonShape(text)
   try {
     return JSON.parse(text)

@@ -27,7 +27,10 @@ export const problem = z
     revision: revision.nullable().optional(),
     index: z.int().optional(),
     applicationCode: z.string().optional().describe('The `code` of the error that a machine threw.'),
-    details: z.unknown().optional().describe('The `details` of the error that a machine threw.'),
+    details: z
+      .unknown()
+      .optional()
+      .describe('What a machine threw, or the `collection`, `index` and `ids` of a collection error.'),
     requestId: z.string(),
   })
   .meta({ id: 'Problem' })

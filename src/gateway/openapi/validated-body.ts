@@ -13,12 +13,16 @@ export async function readDocument(exchange: Exchange): Promise<unknown> {
   return bytes.length === 0 ? {} : decodeDocument(bytes, documentTypeOf(exchange.requestHeaders['content-type']))
 }
 
-/** Throws INVALID_ARGUMENT, which names the field but never its value. */
 export async function validatedBody<Schema extends z.ZodObject>(
   exchange: Exchange,
   schema: Schema,
 ): Promise<z.output<Schema>> {
-  const parsed = schema.safeParse(await readDocument(exchange), { error: requirementOf })
+  return validated(schema, await readDocument(exchange))
+}
+
+/** Throws INVALID_ARGUMENT, which names the field but never its value. */
+export function validated<Schema extends z.ZodObject>(schema: Schema, document: unknown): z.output<Schema> {
+  const parsed = schema.safeParse(document, { error: requirementOf })
   if (parsed.success) return parsed.data
   const { issues } = parsed.error
   // A misspelt field also causes a missing one, and is the more useful of the two errors.

@@ -36,7 +36,10 @@ import { watchRoute } from './kv/watch.ts'
 
 /** The routes of the features, by their place in the table, which is also their place in the OpenAPI document. */
 export type AddedRoutes = Readonly<
-  Record<'afterChanges' | 'afterOperators' | 'afterKeptRanges' | 'afterConfig', readonly RouteDefinition[]>
+  Record<
+    'afterQueues' | 'afterChanges' | 'afterOperators' | 'afterKeptRanges' | 'afterConfig',
+    readonly RouteDefinition[]
+  >
 >
 
 export function routeTable(
@@ -53,6 +56,7 @@ export function routeTable(
     transactionRoute,
     machineRoute,
     ...coordinationRoutes(),
+    ...added.afterQueues,
     callsRoute(set, dispatchCall, () => options.readiness().ready),
     ...snapshotRoutes(),
     ...changeRoutes(),

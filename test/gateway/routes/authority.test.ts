@@ -23,7 +23,11 @@ const STORED = {
 }
 
 /** The routes other than GET and HEAD that make no router call with an effect. */
-const WITHOUT_EFFECT = ['POST /changes', 'POST /admin/restores']
+const WITHOUT_EFFECT = [
+  'POST /changes',
+  'POST /admin/restores',
+  ...['get', 'find', 'list', 'count'].map((name) => `POST /collections/${name}`),
+]
 const PARAMETERS: Readonly<Record<string, string>> = {
   key: 'YQ',
   name: 'machine',
@@ -59,6 +63,9 @@ const BODIES = Object.entries<object>({
   ...Object.fromEntries(
     ['purge', 'retry', 'dead-letters', 'counts', 'time'].map((name) => [`/queues/${name}`, { queue: 'q' }]),
   ),
+  '/collections/create': { collection: 'c', id: 'i', value: {} },
+  '/collections/put': { collection: 'c', id: 'i', value: {} },
+  '/collections/del': { collection: 'c', id: 'stored' },
   '/stores': { id: 's9', address: '127.0.0.1:1' },
   '/nodes': { id: 's9', address: '127.0.0.1:1' },
   '{store}': { labels: { rack: 'r' } },
@@ -87,6 +94,7 @@ test('each route that has an effect passes the stored token to the router', asyn
   }
   const h = await startHarness(t, { tokens, settings: port })
   h.gateway.setClusterSettings(new Map(Object.entries(settings)), true)
+  await h.router.put('c/id/stored', Buffer.from('{}'), { kind: 'none' }, {})
   let effects: (CallOptions | undefined)[] = []
   const effect = async (...call: unknown[]) => {
     effects.push(call.at(-1) as CallOptions | undefined)

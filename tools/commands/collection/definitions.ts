@@ -5,19 +5,19 @@
  * like a definition is not another collection. All other keys under `NAME/` may belong to nested collections.
  */
 import type { Key } from '../../../shard-map/index.ts'
-import { latin1ToBytes, utf8Decode } from '../../../src/base/index.ts'
+import { type CollectionName, latin1ToBytes, splitCollectionName } from '../../../src/base/index.ts'
 import type { KeySpan } from '../../../src/protocol/index.ts'
 import { DEFINITION, RECORDS, RESERVED } from '../../../src/recipes/collection/index.ts'
-import { CliError, jsonKey, keyOf, keyPath, type Session } from '../../cli/index.ts'
+import { CliError, displayKey, EXIT, jsonKey, keyOf, keyPath, type Session, UsageError } from '../../cli/index.ts'
 import { withRetries } from '../../cli/retry.ts'
 import { keyAfter, spanOf } from '../../transfer/keys.ts'
 import { scanPages } from '../../transfer/scan.ts'
 
-export interface StoredCollection {
+export interface NamedCollection extends CollectionName {
   readonly fullName: Key
-  /** The arguments of `Client.namespace` and `new Collection`. */
-  readonly namespace: Uint8Array
-  readonly name: string
+}
+
+export interface StoredCollection extends NamedCollection {
   readonly definition: Uint8Array
 }
 
@@ -37,10 +37,25 @@ export function jsonName(fullName: Key): JsonName {
   return { name: key, ...encoding }
 }
 
-/** Returns undefined if no collection has this full name. */
-export async function findCollection(session: Session, fullName: Key): Promise<StoredCollection | undefined> {
+/** Rejects with KEY_NOT_FOUND if no collection has this full name. */
+export async function requireCollection(session: Session, fullName: Key): Promise<StoredCollection> {
   const found = await readCollection(session, fullName)
-  return found === undefined || (await isOwned(session, `${fullName}/`)) ? undefined : found
+  if (found !== undefined && !(await isOwned(session, `${fullName}/`))) return found
+  const message = `no collection has the name ${displayKey(fullName)}`
+  const hint = 'the name must include any namespace; the first write or build() stores the definition'
+  throw new CliError(EXIT.notFound, 'KEY_NOT_FOUND', message, ['flotilla collection ls'], hint)
+}
+
+/** For a command that creates the collection if it does not exist. */
+export async function writableCollection(
+  session: Session,
+  fullName: Key,
+): Promise<NamedCollection & { readonly isNew: boolean }> {
+  const parts = splitCollectionName(fullName)
+  if (parts === undefined) throw new UsageError('the name of a collection must end with UTF-8 text')
+  if (await isOwned(session, `${fullName}/`))
+    throw new UsageError(`${displayKey(fullName)} lies among the records or index entries of another collection`)
+  return { fullName, ...parts, isNew: (await readCollection(session, fullName)) === undefined }
 }
 
 /** Yields the collections whose definitions have the prefix, in key order. */
@@ -91,23 +106,13 @@ async function isOwned(session: Session, prefix: Key): Promise<boolean> {
 }
 
 async function readCollection(session: Session, fullName: Key): Promise<StoredCollection | undefined> {
-  const parts = split(fullName)
+  const parts = splitCollectionName(fullName)
   if (parts === undefined) return undefined
   const path = keyPath(latin1ToBytes(fullName + DEFINITION))
   const response = await withRetries(session, (untilMs) => session.client.send({ method: 'GET', path, untilMs })).catch(
     absentOn('KEY_NOT_FOUND'),
   )
   return response && { fullName, ...parts, definition: response.body }
-}
-
-/** A name is text without a slash. A namespace can be any bytes, and need not end with a slash. */
-function split(fullName: Key): Pick<StoredCollection, 'namespace' | 'name'> | undefined {
-  const bytes = latin1ToBytes(fullName)
-  for (let start = fullName.lastIndexOf('/') + 1; start < bytes.length; start++) {
-    const name = utf8Decode(bytes.subarray(start))
-    if (name !== undefined) return { namespace: bytes.subarray(0, start), name }
-  }
-  return undefined
 }
 
 function absentOn(code: string): (error: unknown) => undefined {

@@ -66,7 +66,7 @@ function rowOf({ fullName, name, definition }: StoredCollection): Row {
     const { indexes } = parseDefinition(definition, name)
     return {
       ...jsonName(fullName),
-      indexes: indexes.map(({ name, fields, unique, ready }) => ({ name, fields, unique, ready })),
+      indexes: indexes.map(({ generation: _, ...index }) => index),
     }
   } catch (error) {
     if (!(error instanceof FlotillaError)) throw error
@@ -75,10 +75,16 @@ function rowOf({ fullName, name, definition }: StoredCollection): Row {
 }
 
 function indexesText({ indexes }: Row): string {
-  return indexes
-    .map(
-      ({ name, fields, unique, ready }) =>
-        `${name} (${fields.join(', ')})${unique ? ' unique' : ''}${ready ? '' : ' not built'}`,
-    )
-    .join('; ')
+  return indexes.map(indexText).join('; ')
+}
+
+function indexText({ name, fields, unique, multiEntry, ignoreCase, defaults, ready }: Row['indexes'][number]): string {
+  const traits = [
+    unique && 'unique',
+    multiEntry && 'multi-entry',
+    ignoreCase && 'ignore-case',
+    defaults && `defaults ${JSON.stringify(defaults)}`,
+    !ready && 'not built',
+  ]
+  return [`${name} (${fields.join(', ')})`, ...traits.filter(Boolean)].join(' ')
 }

@@ -1,22 +1,10 @@
 /** `flotilla collection check` and `rebuild`: run `Collection` on the stored definition, and report what it found. */
 import type { Key } from '../../../shard-map/index.ts'
-import { LIMITS } from '../../../src/base/index.ts'
-import { FlotillaError } from '../../../src/protocol/error-api/index.ts'
-import { exitCodeOf } from '../../../src/protocol/index.ts'
-import { type CheckResult, Collection, type Progress } from '../../../src/recipes/collection/index.ts'
-import {
-  CliError,
-  type Column,
-  displayKey,
-  EXIT,
-  formatDetails,
-  printable,
-  type Session,
-  write,
-} from '../../cli/index.ts'
-import { ProgressLine } from '../../cli/progress.ts'
+import { type CheckResult, Collection } from '../../../src/recipes/collection/index.ts'
+import { type Column, formatDetails, printable, type Session, write } from '../../cli/index.ts'
 import { collectionCommand } from '../../transfer/collections/rebuild-warning.ts'
-import { findCollection, type JsonName, jsonName, type StoredCollection } from './definitions.ts'
+import { withClient, withProgress } from './connection.ts'
+import { type JsonName, jsonName, requireCollection, type StoredCollection } from './definitions.ts'
 
 type Action = 'check' | 'rebuild'
 
@@ -42,13 +30,7 @@ const COLUMNS: readonly Column<Report>[] = [
 
 /** Prints the result, and returns whether the indexes now agree with the records. */
 export async function maintain(session: Session, action: Action, fullName: Key): Promise<boolean> {
-  const stored = await findCollection(session, fullName)
-  if (stored === undefined) {
-    const message = `no collection has the name ${displayKey(fullName)}`
-    const hint = 'the name must include any namespace; the first write or build() stores the definition'
-    throw new CliError(EXIT.notFound, 'KEY_NOT_FOUND', message, ['flotilla collection ls'], hint)
-  }
-  const result = await run(session, action, stored)
+  const result = await run(session, action, await requireCollection(session, fullName))
   const { missing, extra, duplicates, invalid, unbuilt } = result
   const ok = (action === 'check' ? missing + extra : 0) + duplicates.length + invalid.length + unbuilt.length === 0
   const report: Report = { ...jsonName(fullName), ok, ...result }
@@ -64,40 +46,12 @@ export async function maintain(session: Session, action: Action, fullName: Key):
   return ok
 }
 
-async function run(session: Session, action: Action, stored: StoredCollection): Promise<CheckResult> {
-  const { context, chosenTimeoutMs } = session
-  const { fullName, namespace, name } = stored
-  const lineOf = (phase: Progress['phase']): ProgressLine =>
-    new ProgressLine(context, `${phase}: ${action === 'check' ? 'checked' : 'rebuilt'}`)
-  const lines: Record<Progress['phase'], ProgressLine> = { records: lineOf('records'), entries: lineOf('entries') }
-  let shown = Promise.resolve()
-  const onProgress = ({ phase, done, total }: Progress): void => {
-    // The rate of the entries counts from the end of the records.
-    if (phase === 'records') lines.entries = lineOf('entries')
-    shown = lines[phase].show({ keys: done, fraction: done / total })
-  }
-  const db = session.connect()
-  try {
-    const collection = new Collection(namespace.length === 0 ? db : db.namespace(namespace), name)
-    return await collection[action]({
-      ...(chosenTimeoutMs !== undefined && { timeout: Math.min(chosenTimeoutMs, LIMITS.requestTimeoutMsMax) }),
-      // Progress costs a count of the keys, so it is requested only where it is shown.
-      ...(context.stderr.isTTY === true && { onProgress }),
-    })
-  } catch (error) {
-    throw error instanceof FlotillaError ? toCliError(error, collectionCommand(action, fullName)) : error
-  } finally {
-    await shown
-    await lines.records.clear()
-    await db.close()
-  }
-}
-
-/** Both actions are idempotent, so the remedy for an outage is to run them again. */
-function toCliError(error: FlotillaError, command: string): CliError {
-  const exitCode = error.outcome === 'unknown' ? EXIT.unavailable : exitCodeOf(error)
-  const next = exitCode === EXIT.unavailable ? ['flotilla status', command] : []
-  return new CliError(exitCode, error.code, printable(error.message), next, error.hint)
+function run(session: Session, action: Action, stored: StoredCollection): Promise<CheckResult> {
+  return withClient(session, stored, collectionCommand(action, stored.fullName), (client, options) =>
+    withProgress(session, action === 'check' ? 'checked' : 'rebuilt', (progress) =>
+      new Collection(client, stored.name)[action]({ ...options, ...progress }),
+    ),
+  )
 }
 
 function textOf(action: Action, report: Report, rebuild: string): string {
@@ -117,7 +71,10 @@ function textOf(action: Action, report: Report, rebuild: string): string {
     ...duplicates.map(
       ({ index, ids }) => `index ${index}: the records ${ids.map(quoted).join(', ')} have the same value`,
     ),
-    ...invalid.map(({ index, id, message }) => `index ${index}: the record ${quoted(id)} is invalid: ${message}`),
+    ...invalid.map(
+      ({ index, id, message }) =>
+        `${index === undefined ? '' : `index ${index}: `}the record ${quoted(id)} is invalid: ${message}`,
+    ),
     ...unbuilt.map((index) => `index ${index} is not built`),
   ]
   const failure =

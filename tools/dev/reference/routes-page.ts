@@ -123,6 +123,7 @@ Every route works through every store, whichever store leads. A running store de
 - **Repeating a write:** send it with an \`Idempotency-Key\`, and the same one again when no answer came; it happens once. [More](../guides/idempotency.md)
 - **Deadlines:** a request is answered within 10 s, or within \`Flotilla-Timeout-Ms\` (1 to 60,000). Streams, \`?wait\` and profiles have bounds of their own.
 - **Durations:** \`ttl\` and \`expiresIn\` are in seconds. The other durations of locks and queues (\`wait\`, \`waited\`, \`delay\`, \`backoff\`, \`maxBackoff\`, \`oldestAge\`) are in milliseconds. A duration given as text carries its unit, such as \`30s\`.
+- **Collections:** the routes under \`/collections/\` take only JSON, and no \`Idempotency-Key\`. A record's text passes through unchanged, and an integer in a query is never rounded. \`collection\` includes any namespace, and a restricted token needs it as a prefix, followed by \`/\`. Indexes are managed with [\`flotilla collection\`](cli.md#flotilla-collection). [Example](../guides/python.md#a-collection)
 - **Errors** are problem documents with a stable \`code\`: [errors.md](errors.md).
 - **Tokens**, where they are configured: \`Authorization: Bearer TOKEN\`. Routes marked *open* need none.
 - Every answer carries \`Request-Id\`, the caller's own if it sent one of up to 128 characters of \`[A-Za-z0-9._-]\`. A valid \`traceparent\` is continued.

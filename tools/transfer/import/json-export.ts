@@ -1,7 +1,7 @@
 /** Streams the entries of `consul kv export` and `etcdctl get -w json`, which are single JSON documents of any size. */
 import { TextDecoder } from 'node:util'
 import type { TextForm } from '../../../src/base/index.ts'
-import { InvalidLineError, LINE_BYTES_MAX, type Line } from './line-file.ts'
+import { InvalidLineError, LINE_BYTES_MAX, type Line, RECORDS_HINT } from './line-file.ts'
 
 export type Exporter = 'consul' | 'etcd'
 
@@ -44,7 +44,7 @@ export async function* entriesOf(
       if ('ModifyIndex' in entry && 'Key' in entry)
         throw new InvalidLineError(number, "is from Consul's HTTP API; import the output of consul kv export instead")
       if (!['flags', 'mod_revision', 'encoding'].some((field) => field in entry))
-        throw new InvalidLineError(number, AMBIGUOUS)
+        throw new InvalidLineError(number, 'key' in entry ? AMBIGUOUS : `must have a "key"${RECORDS_HINT}`)
       hasValues ||= 'value' in entry
       if (number > skipped) held.push({ text, number, endOffset })
       if (hasValues) yield* held.splice(0)

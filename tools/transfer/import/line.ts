@@ -1,7 +1,7 @@
 /** Parses and validates one line of an import, with specific errors for common mistakes. */
 import { isCount, LIMITS } from '../../../src/base/index.ts'
 import type { Put } from '../batches.ts'
-import { InvalidLineError, type Line } from './line-file.ts'
+import { InvalidLineError, type Line, RECORDS_HINT } from './line-file.ts'
 
 const FIELDS = new Set(['key', 'keyEncoding', 'value', 'encoding', 'expiresIn', 'ttl', 'revision'])
 const ETCD_COUNTERS = new Set(['create_revision', 'mod_revision', 'version'])
@@ -14,8 +14,8 @@ export function putOfLine({ text, number }: Line, warn?: (message: string) => vo
   const line = fromEtcd(parse(text, refuse), refuse)
   if (line.error !== undefined) throw refuse('is an error record from a failed export')
   const { key, value } = line
-  if (typeof key !== 'string' || key === '') throw refuse('must have a non-empty string "key"')
-  if (typeof value !== 'string') throw refuse('must have a string "value"')
+  if (typeof key !== 'string' || key === '') throw refuse(`must have a non-empty string "key"${RECORDS_HINT}`)
+  if (typeof value !== 'string') throw refuse(`must have a string "value"${RECORDS_HINT}`)
   // `consul kv export` writes exactly these fields, with the value in base64.
   const isConsul = typeof line.flags === 'number' && Object.keys(line).every((field) => CONSUL_FIELDS.has(field))
   if (
@@ -105,7 +105,7 @@ const COMMON_MISTAKES: readonly { readonly form: RegExp; readonly why: string }[
   { form: /^\s*(?:#|\/\/|\/\*)/, why: 'is a comment, which JSON does not allow' },
   { form: /\}\s*\r\s*\{/, why: "uses CR line endings; convert them with tr '\\r' '\\n'" },
   { form: /\}\s*,\s*$/, why: 'must not end with a comma' },
-  { form: /^\s*\{\s*$/, why: 'starts a multi-line object; convert the file with jq -c .' },
+  { form: /^\s*\{\s*$/, why: `starts a multi-line object; convert the file with jq -c .${RECORDS_HINT}` },
   { form: /^\s*"?key"?\s*[,;\t]/i, why: 'looks like CSV; the input must have one JSON object per line' },
   {
     form: /^\s*\{[\s\S]*[^}\s]\s*$/,

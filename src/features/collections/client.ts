@@ -1,0 +1,110 @@
+/** The gateway's own client, which runs collection code on behalf of requests. */
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { abortSignalOf, type CollectionName, LIMITS, present } from '../../base/index.ts'
+import { type Client, type RequestOptions, RouterClient } from '../../client/index.ts'
+import type { Exchange } from '../../gateway/index.ts'
+import type { KvOperation } from '../../machine/index.ts'
+import { clusterReplaced, errorValue, FlotillaError } from '../../protocol/index.ts'
+import { TextCollection } from '../../recipes/collection/index.ts'
+import type { CallOptions, Router, TxnRequest } from '../../router/index.ts'
+
+/** A cached collection saves a read of its definition. */
+const CACHED_MAX = 500
+/** A request that reads more may have read a definition of that size, so its collection leaves the cache. */
+const CACHED_BYTES_MAX = 64 * 1024
+
+/** A `list` holds all that it reads until it responds. The others need only their latest read. */
+export type Access = 'read' | 'list' | 'write'
+
+export type Work<Result> = (collection: TextCollection, options: RequestOptions) => Promise<Result>
+
+interface Caller {
+  readonly exchange: Exchange
+  readonly access: Access
+  /** Revisions have a meaning only in this cluster. Empty if it was not yet known. */
+  readonly cluster: string
+  readonly cacheKey: string
+  /** The part of the request's memory that its body needs. */
+  readonly bodyBytes: number
+}
+
+export class CollectionClient {
+  /** Requests share the collections, so a router call finds its request through the asynchronous context. */
+  readonly #callers = new AsyncLocalStorage<Caller>()
+  /** The least recently used is first. */
+  readonly #cached = new Map<string, TextCollection>()
+  #client: Client | undefined
+
+  /** The caller must have checked that the request's token covers the collection. */
+  run<Result>(exchange: Exchange, target: CollectionName, access: Access, work: Work<Result>): Promise<Result> {
+    const cluster = exchange.services.clusterIdentity()
+    const cacheKey = JSON.stringify([cluster, Buffer.from(target.namespace).toString('latin1'), target.name])
+    const collection = this.#cached.get(cacheKey) ?? this.#open(exchange, target)
+    this.#cached.delete(cacheKey)
+    this.#cached.set(cacheKey, collection)
+    if (this.#cached.size > CACHED_MAX) this.#cached.delete(present(this.#cached.keys().next().value, 'a cached key'))
+    const caller = { exchange, access, cluster, cacheKey, bodyBytes: exchange.memory.bytes }
+    const timeout = Math.min(exchange.remainingMs, LIMITS.requestTimeoutMsMax)
+    return this.#callers.run(caller, work, collection, { timeout, signal: abortSignalOf(exchange.signal) })
+  }
+
+  #open(
+    { services: { router, clock, random, storeId } }: Exchange,
+    { namespace, name }: CollectionName,
+  ): TextCollection {
+    this.#client ??= new RouterClient(
+      new Proxy(router, {
+        get:
+          (_, method) =>
+          (...call: unknown[]) =>
+            this.#forward(method as keyof Router, call),
+        has: () => false,
+      }),
+      async () => {},
+      undefined,
+      { clock, awaited: clock, random, name: storeId },
+    )
+    return new TextCollection(namespace.length === 0 ? this.#client : this.#client.namespace(namespace), name)
+  }
+
+  /** Makes a router call for the current request. Its last argument holds the options. */
+  async #forward(method: keyof Router, call: readonly unknown[]): Promise<unknown> {
+    const { exchange, access, cluster, cacheKey, bodyBytes } = present(
+      this.#callers.getStore(),
+      'the request of a call',
+    )
+    const { services, memory, remainingMs } = exchange
+    if (cluster !== '' && cluster !== services.clusterIdentity()) throw new FlotillaError(clusterReplaced())
+    if (!isRead(method, call[0])) {
+      if (access !== 'write') throw new FlotillaError(errorValue('PERMISSION_DENIED', 'this route must not write'))
+      exchange.mayHaveWritten = true
+    }
+    if (access !== 'list') memory.pool.shrinkTo(memory, bodyBytes)
+    else if (memory.bytes > LIMITS.batchAnswerBytesMax) throw pageTooLarge()
+    const own = call.at(-1) as CallOptions
+    const options = exchange.callOptions({
+      ...own,
+      timeoutMs: Math.min(own.timeoutMs ?? remainingMs, remainingMs),
+      trace: exchange.span?.context,
+      witness: exchange,
+      memory,
+    })
+    const send = services.router[method] as (...call: unknown[]) => Promise<unknown>
+    // The router starts timers and loops that outlive the request, and must not keep it alive.
+    const result = await this.#callers.exit(() => send.call(services.router, ...call.slice(0, -1), options))
+    if (memory.isClosed || memory.bytes - bodyBytes > CACHED_BYTES_MAX) this.#cached.delete(cacheKey)
+    return result
+  }
+}
+
+function isRead(method: keyof Router, request: unknown): boolean {
+  const areGets = (operations: readonly KvOperation[]): boolean => operations.every(({ kind }) => kind === 'get')
+  if (method === 'batch') return areGets(request as KvOperation[])
+  if (method === 'txn') return areGets((request as TxnRequest).whenTrue) && areGets((request as TxnRequest).whenFalse)
+  return ['get', 'getMany', 'scan', 'count'].includes(method)
+}
+
+function pageTooLarge(): FlotillaError {
+  const message = `the records of a page must have at most ${LIMITS.batchAnswerBytesMax} bytes`
+  return new FlotillaError(errorValue('BATCH_TOO_LARGE', message, { hint: 'Use a lower limit.' }))
+}

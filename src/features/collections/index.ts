@@ -1,0 +1,16 @@
+/**
+ * Collections over HTTP. The gateway runs the same collection code as a JavaScript client, so that callers in any
+ * language keep the indexes right.
+ *
+ * `routes/` validates and authorises a request. `client.ts` then runs it on a `TextCollection`, whose calls go to the
+ * gateway's router with the request's token, deadline and memory reservation.
+ *
+ * Invariants:
+ * - A record is never serialised again. Its text is cut out of the request and spliced into the response.
+ * - A request touches only keys under `NAME/`, and a reading route cannot write, not even the definition.
+ * - The cached definitions are only predictions, which each call confirms. Any gateway can serve any request.
+ *
+ * The routes are not available in `POST /calls`, whose only user is the JavaScript client, which runs collections itself.
+ */
+
+export { collectionRoutes } from './routes/definitions.ts'

@@ -1,0 +1,98 @@
+/** `flotilla collection export`: writes a snapshot of the records in the format of `record-format.ts`. */
+import { rm } from 'node:fs/promises'
+import type { Key } from '../../../shard-map/index.ts'
+import { latin1ToBytes, parseJson, utf8Decode } from '../../../src/base/index.ts'
+import { RECORDS } from '../../../src/recipes/collection/index.ts'
+import { openPrivateFile } from '../../../src/storage/files/index.ts'
+import {
+  asFileError,
+  displayKey,
+  fileError,
+  keyOf,
+  printable,
+  type Session,
+  UsageError,
+  write,
+  writeOrEnd,
+} from '../../cli/index.ts'
+import { ProgressLine } from '../../cli/progress.ts'
+import { snapshotPages } from '../../transfer/snapshot.ts'
+import { printSummary } from './connection.ts'
+import { jsonName, requireCollection } from './definitions.ts'
+import { exportedLine } from './record-format.ts'
+
+const WARNINGS_MAX = 20
+
+interface Counts {
+  records: number
+  /** The keys that are not records, which only a write that bypasses the collection can leave. */
+  skipped: number
+}
+
+/** Returns whether it exported every record. */
+export async function exportRecords(session: Session, fullName: Key, path: string | undefined): Promise<boolean> {
+  const { format, context } = session
+  if (path === undefined && (format === 'csv' || format === 'json'))
+    throw new UsageError('collection export writes only ndjson')
+  await requireCollection(session, fullName)
+  const { skipped } = await (path === undefined
+    ? writeLines(session, fullName, context.stdout.isTTY === true, (text) => writeOrEnd(context.stdout, text))
+    : exportToFile(session, fullName, path))
+  return skipped === 0
+}
+
+async function exportToFile(session: Session, fullName: Key, path: string): Promise<Counts> {
+  const shown = printable(path)
+  await using file = await openPrivateFile(path, 'ax').catch((error: unknown) => {
+    throw fileError('written', shown, error)
+  })
+  let counts: Counts
+  try {
+    counts = await writeLines(session, fullName, false, (text) => file.appendFile(text))
+    await file.sync()
+  } catch (error) {
+    // A partial export would look like a complete one.
+    await rm(path, { force: true })
+    throw asFileError(error, shown) ?? error
+  }
+  const summary = { ...jsonName(fullName), file: path, ...counts }
+  await printSummary(session, summary, `exported ${counts.records} records to ${shown}`)
+  return counts
+}
+
+async function writeLines(
+  session: Session,
+  fullName: Key,
+  isTerminal: boolean,
+  append: (text: string) => Promise<void>,
+): Promise<Counts> {
+  const prefix = fullName + RECORDS
+  const progress = new ProgressLine(session.context, 'exported')
+  const counts = { records: 0, skipped: 0 }
+  const warnings = new Set<string>()
+  const onTorn = (): void =>
+    void warnings.add('the export is not a point-in-time snapshot, because none was available for its whole duration')
+  try {
+    for await (const { items } of snapshotPages(session, latin1ToBytes(prefix), undefined, onTorn)) {
+      let lines = ''
+      for (const item of items) {
+        const key = keyOf(item)
+        const id = utf8Decode(latin1ToBytes(key.slice(prefix.length)))
+        // Readers ignore a byte order mark, which only a raw write can store.
+        const text = item.encoding === 'base64' ? undefined : item.value?.replace(/^\ufeff/, '')
+        if (id && text !== undefined && parseJson(text) !== undefined) {
+          lines += exportedLine({ id, text, ttl: item.expiresIn }, isTerminal)
+          counts.records++
+        } else if (++counts.skipped <= WARNINGS_MAX)
+          warnings.add(`${displayKey(key)} is not a JSON record with a valid id, and was left out`)
+      }
+      await append(lines)
+      if (!isTerminal) await progress.show({ keys: counts.records, fraction: undefined })
+    }
+  } finally {
+    await progress.clear()
+  }
+  if (counts.skipped > WARNINGS_MAX) warnings.add(`${counts.skipped} keys were left out in all`)
+  for (const warning of warnings) await write(session.context.stderr, `warning: ${warning}\n`)
+  return counts
+}

@@ -1,0 +1,93 @@
+/**
+ * The records in a file: plain objects that contain their id, or the lines of `flotilla collection export`.
+ *
+ * | Field of an exported line | Meaning                                                                               |
+ * |---------------------------|---------------------------------------------------------------------------------------|
+ * | `recordId`                | The id                                                                                |
+ * | `record`                  | The record's text, spliced in                                                         |
+ * | `recordText`              | That text as a string instead, if it has line breaks or white space around it         |
+ * | `expiresIn`               | The remaining TTL in seconds, if the record has one                                   |
+ *
+ * The names differ from `id` and `value`, so that a file of plain records is not mistaken for an export.
+ */
+import { isCount, jsonMember, LIMITS, parseJson } from '../../../src/base/index.ts'
+import { UNPRINTABLE } from '../../cli/printable.ts'
+import { invalidRecord, type JsonObject, type Place } from './json-objects.ts'
+
+export interface TextRecord {
+  readonly id: string
+  readonly text: string
+  readonly ttl: number | undefined
+}
+
+export type FileRecord = TextRecord & Place
+
+type Members = Readonly<Record<string, unknown>>
+
+const EXPORTED_FIELDS = ['recordId', 'record', 'recordText', 'expiresIn']
+/** MongoDB's Extended JSON wraps an id in an object with one of these members. */
+const ID_WRAPPERS = ['$oid', '$uuid', '$numberLong', '$numberInt', '$numberDouble', '$numberDecimal']
+
+/** On a terminal, it also escapes the characters that could control one. The line still imports as the same text. */
+export function exportedLine({ id, text, ttl }: TextRecord, isTerminal: boolean): string {
+  const isSpliced = !/^\s|[\r\n]|\s$/.test(text) && !(isTerminal && text.search(UNPRINTABLE) >= 0)
+  const record = isSpliced ? `"record":${text}` : `"recordText":${JSON.stringify(text)}`
+  const line = `{"recordId":${JSON.stringify(id)},${record}${ttl === undefined ? '' : `,"expiresIn":${ttl}`}}`
+  return `${isTerminal ? line.replace(UNPRINTABLE, jsonEscape) : line}\n`
+}
+
+function jsonEscape(character: string): string {
+  return character.replace(/./gs, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)
+}
+
+/** Without `idField`, the object must be an exported line. Throws InvalidLineError. */
+export function recordOf(object: JsonObject, idField: string | undefined): FileRecord {
+  const members = parseJson(object.text) as Members | undefined
+  if (members === undefined) throw invalidRecord(object, 'is not valid JSON')
+  const record =
+    idField === undefined
+      ? fromExport(object, members)
+      : { id: idOf(object, members, idField), text: object.text, ttl: undefined }
+  if (record.id === '' || !record.id.isWellFormed())
+    throw invalidRecord(object, 'must have an id that is valid Unicode and not empty')
+  if (Buffer.byteLength(record.text) > LIMITS.valueBytesMax)
+    throw invalidRecord(object, `must have at most ${LIMITS.valueBytesMax} bytes`)
+  return { ...object, ...record }
+}
+
+function isExported(members: Members): members is Members & { readonly recordId: string } {
+  const hasOneRecord = 'record' in members !== 'recordText' in members
+  const isKnown = Object.keys(members).every((name) => EXPORTED_FIELDS.includes(name))
+  return typeof members.recordId === 'string' && hasOneRecord && isKnown
+}
+
+function fromExport(object: JsonObject, members: Members): TextRecord {
+  if (!isExported(members)) {
+    const field = ['_id', 'id'].find((name) => name in members) ?? 'FIELD'
+    throw invalidRecord(object, `is not from flotilla collection export; name the field with its id: --id ${field}`)
+  }
+  const { recordId: id, recordText, expiresIn } = members
+  if (expiresIn !== undefined && !(isCount(expiresIn) && expiresIn <= LIMITS.ttlSecondsMax))
+    throw invalidRecord(object, `must have an "expiresIn" of 0 to ${LIMITS.ttlSecondsMax} whole seconds`)
+  // 0 means that the record was about to expire.
+  const ttl = expiresIn === undefined ? undefined : Math.max(1, expiresIn)
+  const spliced = jsonMember(object.text, 'record')
+  if (spliced !== undefined) return { id, text: spliced.text, ttl }
+  if (typeof recordText === 'string' && parseJson(recordText) !== undefined) return { id, text: recordText, ttl }
+  throw invalidRecord(object, 'must have a "recordText" that is a string of JSON')
+}
+
+/** A number becomes the id as it is written, so that it keeps its digits. */
+function idOf(object: JsonObject, members: Members, field: string): string {
+  let text: string | undefined = object.text
+  for (const name of field.split('.')) text = text && jsonMember(text, name)?.text
+  const quoted = JSON.stringify(field)
+  if (text === undefined)
+    throw invalidRecord(object, `has no field ${quoted}${isExported(members) ? '; omit --id to import an export' : ''}`)
+  const value: unknown = JSON.parse(text)
+  if (typeof value === 'string') return value
+  if (typeof value === 'number') return text
+  const [[wrapper = '', wrapped] = [], ...others] = Object.entries(value ?? {})
+  if (ID_WRAPPERS.includes(wrapper) && typeof wrapped === 'string' && others.length === 0) return wrapped
+  throw invalidRecord(object, `must have a string, a number or {"$oid": …} in the field ${quoted}`)
+}
