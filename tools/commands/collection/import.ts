@@ -142,11 +142,11 @@ async function putBatch(collection: TextCollection, batch: Batch, options: Reque
 
 /** Names the line of the record that the collection rejected. */
 function rejection(error: FlotillaError, batch: Batch): CliError {
-  const ids = idsOf(error)
-  const [record] = ids.flatMap((id) => batch.get(id) ?? [])
-  const subject = record === undefined ? '' : `line ${record.line} (record ${record.number}) was rejected: `
-  const named = ids.length === 0 ? '' : ` (ids: ${ids.map((id) => JSON.stringify(id)).join(', ')})`
-  return toCliError(error, `${subject}${error.message}${named}; the import is incomplete, and can be repeated`)
+  const [id = '', holder] = idsOf(error)
+  const record = batch.get(id)
+  const place = record === undefined ? '' : `line ${record.line} (record ${record.number}): `
+  const other = holder === undefined ? '' : ` (the record ${JSON.stringify(holder)})`
+  return toCliError(error, `${place}${error.message}${other}; the import is incomplete, and can be repeated`)
 }
 
 /** A record replaces an earlier one with its id, which loses data if `--id` names the wrong field. */

@@ -72,12 +72,11 @@ function parseDefaults(text: string): NonNullable<Index['defaults']> {
 }
 
 function notBuilt(error: FlotillaError, fullName: Key, index: string): CliError {
-  const ids = idsOf(error).map((id) => JSON.stringify(id))
   const next = [
     `${collectionCommand('check', fullName)}    list the records and their faults`,
     `${dropCommand(fullName, index)}    remove the unbuilt index`,
   ]
-  const hint = `correct or delete these records, and run the command again: ${ids.join(', ')}`
+  const hint = 'correct or delete these records, and run the command again'
   return new CliError(EXIT.precondition, error.code, printable(error.message), next, hint, error.reason)
 }
 

@@ -43,7 +43,8 @@ function jsonEscape(character: string): string {
 /** Without `idField`, the object must be an exported line. Throws InvalidLineError. */
 export function recordOf(object: JsonObject, idField: string | undefined): FileRecord {
   const members = parseJson(object.text) as Members | undefined
-  if (members === undefined) throw invalidRecord(object, 'is not valid JSON')
+  if (members === undefined)
+    throw invalidRecord(object, 'is not valid JSON; look for NaN, Infinity, a comment or a trailing comma')
   const record =
     idField === undefined
       ? fromExport(object, members)

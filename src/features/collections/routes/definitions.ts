@@ -8,9 +8,10 @@ type Failures = Readonly<Record<number, string>>
 
 const TOO_LARGE = 'The record, its id or an index entry is too large'
 const NOT_FOUND: Failures = { 404: 'There is no such record' }
+const NOT_JSON: Failures = { 412: 'The `reason` is `invalid-record`: a stored value is not JSON' }
 
 const ROUTES: Record<Action, readonly [operationId: string, summary: string, failures: Failures]> = {
-  get: ['getRecord', 'Get a record and its revision', NOT_FOUND],
+  get: ['getRecord', 'Get a record and its revision', { ...NOT_FOUND, ...NOT_JSON }],
   create: [
     'createRecord',
     'Add a record, with its index entries',
@@ -26,7 +27,7 @@ const ROUTES: Record<Action, readonly [operationId: string, summary: string, fai
   list: [
     'listRecords',
     'List a page of records, by an index or by id',
-    { 413: 'The page is too large; lower `limit`' },
+    { ...NOT_JSON, 413: 'The page is too large; lower `limit`' },
   ],
   count: ['countRecords', 'Count the records that a query selects', {}],
 }

@@ -86,7 +86,7 @@ test('add-index lists the records that prevent a build, and resumes once they ar
   const words = ['add-index', 'users', 'email', 'email', '--unique']
   const { exitCode, stderr } = await cli(words)
   assert.equal(exitCode, 4)
-  assert.match(stderr, /"a", "b\\x9b".*collection drop-index users email/s)
+  assert.match(stderr, /"a", ?"b\\x9b".*collection drop-index users email/s)
   assert.doesNotMatch(stderr, CONTROLS)
   await users.del('a')
   assert((await json(...words)).ready)
