@@ -2,8 +2,10 @@
  * The decoders of what people and programs write: HTTP, configuration, recorded histories. See `decoder.ts` for what an
  * item says.
  */
+import assert from 'node:assert/strict'
 import { keyFromPathText } from '../../shard-map/index.ts'
 import { decodeTextFile, parseTraceParent } from '../../src/base/index.ts'
+import { jsonMembers, parseExactJson, parseJson } from '../../src/base/json-source.ts'
 import { parseListen } from '../../src/config/address.ts'
 import type { StartedWith } from '../../src/config/effective.ts'
 import { readFileLayer } from '../../src/config/file-layer.ts'
@@ -207,12 +209,26 @@ export const TEXT_DECODERS: readonly Decoder[] = [
     name: 'batch body in JSON',
     covers: [
       'src/gateway/encoding/document.ts#decodeDocument',
+      'src/gateway/encoding/document.ts#decodeJsonText',
       'src/gateway/encoding/document-shape.ts#checkJsonShape',
       'src/gateway/routes/kv/batch.ts#parseBatch',
     ],
     decode: (bytes) => parseBatch(decodeDocument(bytes, 'json'), VALUE_BYTES_MAX).operations.length >= 0,
     seeds: [bytesOf(JSON.stringify(BATCH)), bytesOf('{"ops":[]}')],
     allows: isRefusal,
+  },
+  {
+    name: 'source text of JSON members',
+    covers: ['src/base/json-source.ts#parseJson', 'src/base/json-source.ts#parseExactJson'],
+    decode: (bytes) => {
+      const text = textOf(bytes)
+      const members = [...jsonMembers(text)]
+      const parsed = parseJson(text)
+      if (parsed === undefined || !text.trimStart().startsWith('{')) return false
+      assert.deepEqual(Object.fromEntries(members.map((member) => [member.name, parseJson(member.text)])), parsed)
+      return parseExactJson(text) !== undefined
+    },
+    seeds: [bytesOf('{"id":"a\\"}", "value" : {"n":[19.90,{}]},"from":9007199254740993,"to":null}')],
   },
   {
     name: 'list of calls',
