@@ -345,6 +345,7 @@ function notReady(collection: string, index: string): FlotillaError {
     code: 'INVALID_ARGUMENT',
     reason: 'index-not-ready',
     message: `the index ${index} of the collection ${collection} has not been built; call build() and wait for it`,
+    hint: 'without JavaScript, flotilla collection add-index builds an index, and flotilla collection rebuild completes one',
     outcome: 'none',
     retryable: false,
     details: { collection, index },
