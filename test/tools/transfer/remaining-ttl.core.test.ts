@@ -5,6 +5,7 @@ import path from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { LIMITS } from '../../../src/base/index.ts'
 import { Collection, Queue } from '../../../src/recipes/index.ts'
+import { poll } from '../../../tools/dev/cluster/poll.ts'
 import { BATCH_OPS_MAX } from '../../../tools/transfer/batches.ts'
 import { type Ran, type RunOptions, run } from '../../support/cli/run.ts'
 import { assertExit } from '../../support/cli/transfer-target.ts'
@@ -72,6 +73,21 @@ test('each mode of a restore counts TTLs from its start, and treats a key that r
     assert.deepEqual(summary, { ...summary, ...counts, keys: 4, expired: 1 }, flags)
     await assertPaused(after)
   }
+})
+
+test('--replace keeps a key that it restored in time, and that was then renewed', async (t) => {
+  const { store, attempt, flotilla } = await startLog(t)
+  await store.put('t/renewed', 'old', PAUSE_SECONDS)
+  await flotilla('backup')
+  let phase = 'before'
+  const { url } = await startProxy(t, store, async (target, body) => {
+    if (phase === 'written') await store.put('t/renewed', 'old', 9_000)
+    phase = phase !== 'before' ? 'renewed' : isWrite(target, body) ? 'written' : phase
+    return false
+  })
+  const wallMs = () => (phase === 'renewed' ? LATER : START).wallMs()
+  const { deleted } = summaryOf(await attempt('restore', ['--prefix', 't/', '--replace', '-e', url], { wallMs }))
+  assert.deepEqual([deleted, await store.client.text().get('t/renewed')], [0, 'old'])
 })
 
 test('a retry sends the TTLs that are left', async (t) => {
@@ -144,7 +160,12 @@ test('an import counts expiresIn from its start, also when it resumes, and ttl f
     await reset('new')
     const { skipped, expired } = summaryOf(await load())
     assert.deepEqual([skipped, expired], [0, 1])
-    await assertPaused('new')
+    await poll(
+      'the expiry of the superseded key',
+      20_000,
+      async () => (await store.client.get('t/short')) === undefined,
+    )
+    await assertPaused(undefined)
     await store.assertTtl('t/ttl', 500)
   }
 })

@@ -10,7 +10,7 @@ import { BATCH_OPS_MAX, type Put, splitBatches, type Write, writeBatch, writeOnc
 import { ingestPuts, ingestRecords, putsOfRecords } from '../../transfer/bulk/ingest.ts'
 import { inParallel, serialised } from '../../transfer/bulk/parallel.ts'
 import { isUserKey, keyAfter } from '../../transfer/keys.ts'
-import { hasRunOut, unexpired } from '../../transfer/remaining-ttl.ts'
+import { unexpired } from '../../transfer/remaining-ttl.ts'
 import { scanPages } from '../../transfer/scan.ts'
 import { CorruptBackup } from '../metadata-file.ts'
 import { pairsOf } from './compare.ts'
@@ -157,25 +157,43 @@ export async function writeRecords(session: Session, plan: Plan, interrupted: ()
     totals.expired += puts.length - live.length
     return live
   }
+  /** `--replace` deletes them here, because its scan cannot tell them from keys that were restored in time and renewed. */
+  const withoutExpired = async (puts: readonly Put[]): Promise<Put[]> => {
+    const live = dropExpired(puts)
+    const dropped = mode === 'replace' ? new Set(puts).difference(new Set(live)) : []
+    const deletes = [...dropped].map(({ key }): Write => ({ kind: 'delete', key, condition: { kind: 'none' } }))
+    for (const batch of splitBatches(deletes)) {
+      const count = await writeBatch(session, batch, false)
+      totals.deleted += count
+    }
+    return live
+  }
   function* batchesOf(records: Buffer): Generator<Put[]> {
     for (const puts of splitBatches(putsOfRecords(records, startedMs))) yield dropExpired(puts)
   }
-  const livePuts = (records: Buffer) => dropExpired(putsOfRecords(records, startedMs))
   const send = async (records: Buffer, client: HttpClient) => {
     if (mode === 'if-absent') await createAbsent(session, batchesOf(records), totals)
-    else if (extentOf(records).hasTtl) await ingestPuts(session, livePuts(records), client)
-    else await ingestRecords(session, records, client)
+    else if (!extentOf(records).hasTtl) await ingestRecords(session, records, client)
+    else await ingestPuts(session, await withoutExpired(putsOfRecords(records, startedMs)), client)
   }
-  const options = { ...plan, done, send, countExpired: livePuts, interrupted }
+  const sendJobs = async (records: Buffer) => {
+    if (mode === 'if-absent')
+      await createAbsent(session, batchesOf(records), totals, (puts) => writeOnce(session, puts, true))
+    else
+      for (const puts of splitBatches(putsOfRecords(records, startedMs)))
+        await writeOnce(session, await withoutExpired(puts), false)
+  }
+  const countExpired = (records: Buffer) => dropExpired(putsOfRecords(records, startedMs))
+  const options = { ...plan, done, send, countExpired, interrupted }
   const jobOptions = (jobs: number) => ({
     ...options,
-    send: (records: Buffer) => sendJobs(session, batchesOf(records), mode, totals),
+    send: sendJobs,
     save: (position: number) => save(position, { jobs, totals }),
   })
   if (jobPhase !== undefined) await loadJobs(session, jobPhase.jobs, jobOptions(jobPhase.jobs))
   else {
     const loaded = await loadData(session, { ...options, save })
-    if (mode === 'replace') totals.deleted = await deleteExtraKeys(session, plan, startedMs, interrupted)
+    if (mode === 'replace') totals.deleted += await deleteExtraKeys(session, plan, interrupted)
     if (mode !== 'if-absent') totals.different = await verifyRestore(session, loaded, { ...options, startedMs })
     const jobs = loaded.reduce((sum, partition) => sum + partition.jobs, 0)
     const partitions = loaded.filter((partition) => partition.jobs > 0).map(({ read }) => read)
@@ -185,17 +203,7 @@ export async function writeRecords(session: Session, plan: Plan, interrupted: ()
   return totals
 }
 
-async function sendJobs(session: Session, batches: Iterable<Put[]>, mode: RestoreMode, totals: Totals): Promise<void> {
-  if (mode === 'if-absent') await createAbsent(session, batches, totals, (puts) => writeOnce(session, puts, true))
-  else for (const puts of batches) await writeOnce(session, puts, false)
-}
-
-async function deleteExtraKeys(
-  session: Session,
-  plan: Plan,
-  startedMs: number,
-  interrupted: () => void,
-): Promise<number> {
+async function deleteExtraKeys(session: Session, plan: Plan, interrupted: () => void): Promise<number> {
   let deleted = 0
   const deletes: Write[] = []
   const flush = async (): Promise<void> => {
@@ -205,8 +213,7 @@ async function deleteExtraKeys(
   let compared = 0
   for await (const { key, before } of pairsOf(plan.partitions, pages)) {
     interrupted()
-    const isAbsent = before === undefined || hasRunOut(before.expiresIn, startedMs, session.context.clock.wallMs())
-    if (isAbsent && isUserKey(key) && !plan.skipped.has(key))
+    if (before === undefined && isUserKey(key) && !plan.skipped.has(key))
       deletes.push({ kind: 'delete', key, condition: { kind: 'none' } })
     // A key is deleted soon after the scan has found it, so that a later write to it stays.
     if (++compared % BATCH_OPS_MAX === 0) await flush()

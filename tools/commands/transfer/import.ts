@@ -62,7 +62,7 @@ interface Imported {
   readonly keys: number
   /** Keys that already existed. */
   readonly skipped: number
-  /** Keys that this run left out, because their `expiresIn` had run out. */
+  /** Keys whose `expiresIn` had run out when this run reached them. */
   readonly expired: number
   readonly inconsistentCollections?: readonly Rebuild[]
   readonly changedIndexes?: readonly ChangedIndexes[]
@@ -323,11 +323,14 @@ async function putLines(
     )) {
       await collections.warn(batch.puts)
       const live = unexpired(batch.puts, session.context.clock.wallMs())
-      const puts = isCompared ? await mismatchesOf(session, live) : live
+      // A line that has run out must still supersede an earlier value, so it is written for one second.
+      const due = ifAbsent ? live : batch.puts
+      const puts = isCompared ? await mismatchesOf(session, due) : due
       isCompared = false
       const written = await (isIngested ? ingestPuts(session, puts) : writeBatch(session, puts, ifAbsent))
-      keys += written
-      skipped += live.length - written
+      const created = Math.max(0, written - (due.length - live.length))
+      keys += created
+      skipped += live.length - created
       expired += batch.puts.length - live.length
       bytes += batch.puts.reduce((sum, put) => sum + writeBytes(put), 0)
       linesDone = batch.last.number

@@ -158,8 +158,8 @@ export const BULK_MUTANTS: readonly Mutant[] = [
     id: 'keep a key that has expired in the backup with --replace',
     area: 'restored TTLs',
     file: 'tools/backup/restore/write-records.ts',
-    before: 'hasRunOut(before.expiresIn, startedMs,',
-    after: 'hasRunOut(before.expiresIn, undefined,',
+    before: 'new Set(puts).difference(new Set(live))',
+    after: 'puts.slice(0, 0)',
     breaks: '--replace deletes the keys that count as absent from the backup',
   },
   {
