@@ -134,11 +134,12 @@ export const TEXT_DECODERS: readonly Decoder[] = [
   },
   {
     name: 'record of a collection',
-    covers: ['parseRecord', 'parseExact'].map((name) => `src/recipes/collection/record-json.ts#${name}`),
-    decode: (bytes) =>
-      [parseRecord(bytes), parseExact(recordText(bytes))].every(
-        (record) => LAYOUT.keysOf(INDEX, 'id', record).length > 0,
-      ),
+    covers: ['parseRecord', 'parseText', 'parseExact'].map((name) => `src/recipes/collection/record-json.ts#${name}`),
+    decode(bytes) {
+      const [record, text = ''] = [parseRecord(bytes), recordText(bytes)]
+      const [entries] = LAYOUT.entriesOf([INDEX], 'id', record, text)
+      return record !== undefined && parseExact(text) !== undefined && Array.isArray(entries)
+    },
     seeds: [
       bytesOf(JSON.stringify(RECORD)),
       bytesOf('{"a":1.50,"b":{"c":1e3}}'),

@@ -5,7 +5,7 @@ import { type Client, type RequestOptions, RouterClient } from '../../client/ind
 import type { Exchange } from '../../gateway/index.ts'
 import type { KvOperation } from '../../machine/index.ts'
 import { clusterReplaced, errorValue, FlotillaError } from '../../protocol/index.ts'
-import { TextCollection } from '../../recipes/collection/index.ts'
+import { DEFINITION, possibleOwners, TextCollection } from '../../recipes/collection/index.ts'
 import type { CallOptions, Router, TxnRequest } from '../../router/index.ts'
 
 /** A cached collection saves a read of its definition. */
@@ -95,6 +95,17 @@ export class CollectionClient {
     if (memory.isClosed || memory.bytes - bodyBytes > CACHED_BYTES_MAX) this.#cached.delete(cacheKey)
     return result
   }
+}
+
+/** Whether another collection, whose definition the token can read, would take this one's keys for its own. */
+export async function isNested(exchange: Exchange, fullName: string): Promise<boolean> {
+  const keys = possibleOwners(`${fullName}/`)
+    .map((name) => name + DEFINITION)
+    .filter((key) => exchange.grant?.covers(key) ?? true)
+  if (keys.length === 0) return false
+  const options = exchange.callOptions({ timeoutMs: exchange.remainingMs })
+  const found = await exchange.services.router.getMany(keys, { ...options, consistency: 'linearizable' })
+  return found.some((each) => each !== undefined)
 }
 
 function isRead(method: keyof Router, request: unknown): boolean {

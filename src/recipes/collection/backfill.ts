@@ -15,7 +15,7 @@ import { FlotillaError } from '../../protocol/error-api/index.ts'
 import { type Batch, meanBytes, readRecords, retrying, type StepResult, walk } from './batches.ts'
 import { type Catalog, currentOf, type Version } from './definition.ts'
 import { entryTtl, type Index } from './layout.ts'
-import { parseExact, parseRecord, recordText } from './record-json.ts'
+import { parseRecord, parseText, recordText } from './record-json.ts'
 import type { Judge } from './records.ts'
 import type { Duplicate, InvalidRecord, Progress } from './types.ts'
 import { type Read, readKeys } from './writes.ts'
@@ -182,7 +182,8 @@ export class RecordPass {
     for (const { key: recordKey, value, revision, expiresIn } of items) {
       const id = layout.idOf(recordKey)
       if (id !== undefined) result.lacking.set(id, [])
-      const record = parseExact(recordText(value))
+      const text = recordText(value)
+      const record = parseText(text)
       if (id === undefined || record === undefined) {
         const finding = {
           id: layout.shownIdOf(recordKey),
@@ -193,7 +194,7 @@ export class RecordPass {
         )
         continue
       }
-      const entries = layout.entriesOf(stored, id, record)
+      const entries = layout.entriesOf(stored, id, record, text)
       for (const index of indexes) {
         const keys = entries[stored.findIndex(({ name }) => name === index.name)] ?? []
         if (!Array.isArray(keys)) result.invalid.push({ index: index.name, id, message: keys.message })

@@ -16,7 +16,7 @@ import { LIMITS, utf8Decode, utf8Encode } from '../../base/index.ts'
 import { invalid, invalidArgument } from '../../client/index.ts'
 import type { FlotillaError } from '../../protocol/error-api/index.ts'
 import { foldCase } from './case-folding.ts'
-import { fieldOf, isJsonObject, own } from './record-json.ts'
+import { fieldOf, isJsonObject, own, roundedIntegers } from './record-json.ts'
 
 export const RECORDS = '/id/'
 export const RESERVED = '/_ix/'
@@ -45,6 +45,11 @@ export interface Index {
 
 /** The keys of a record's entries in one index, or the reason why it cannot have them. */
 export type Entries = string[] | FlotillaError
+
+/** The full names of the collections that would own all keys with this prefix, if they exist. */
+export function possibleOwners(prefix: string): string[] {
+  return [...prefix.matchAll(/\/(?=id\/|_ix\/)/g)].map(({ index }) => prefix.slice(0, index))
+}
 
 /** All keys are relative to the namespace of the collection's client. */
 export class Layout {
@@ -106,21 +111,32 @@ export class Layout {
     return Array.isArray(entries) ? entries : []
   }
 
-  /** The entries in each of the indexes, for a record from `parseExact`. Ready indexes use `ENTRIES_MAX` first. */
-  entriesOf(indexes: readonly Index[], id: string, record: unknown): Entries[] {
+  /** The entries in each of the indexes, for a record that was parsed from `text`. Ready indexes use `ENTRIES_MAX` first. */
+  entriesOf(indexes: readonly Index[], id: string, record: unknown, text = ''): Entries[] {
+    let rounded: Set<number> | undefined
+    const isRounded = (number: number): boolean => {
+      rounded ??= roundedIntegers(text)
+      return rounded.has(number)
+    }
     const all = indexes.map((): Entries => [])
     let left = ENTRIES_MAX
     for (const ready of [true, false])
       for (const [i, index] of indexes.entries()) {
         if (index.ready !== ready) continue
-        const entries = this.#entriesOf(index, id, record, left)
+        const entries = this.#entriesOf(index, id, record, left, isRounded)
         if (Array.isArray(entries)) left -= entries.length
         all[i] = entries
       }
     return all
   }
 
-  #entriesOf(index: Index, id: string, record: unknown, entriesMax: number): Entries {
+  #entriesOf(
+    index: Index,
+    id: string,
+    record: unknown,
+    entriesMax: number,
+    isRounded?: (number: number) => boolean,
+  ): Entries {
     if (record === undefined) return []
     if (!isJsonObject(record))
       return invalidArgument(
@@ -139,10 +155,15 @@ export class Layout {
       const values = isArray ? (found as unknown[]) : [found === undefined ? own(index.defaults, field) : found]
       const parts: string[] = []
       for (const value of values) {
-        const scalar = JSON.isRawJSON(value) ? exactNumber(value.rawJSON) : value
-        if (scalar === undefined || scalar === null) continue
-        if (typeof scalar === 'object') return unindexable(index, field, problemOf(index, value))
-        parts.push(encodeField(scalar as Scalar, index))
+        if (value === undefined || value === null) continue
+        if (typeof value === 'object') return unindexable(index, field, problemOf(index, value))
+        if (typeof value === 'number' && !Number.isSafeInteger(Math.trunc(value)) && isRounded?.(value))
+          return unindexable(
+            index,
+            field,
+            'has an integer with more digits than an index can hold; store it as a string',
+          )
+        parts.push(encodeField(value as Scalar, index))
       }
       keys = isArray
         ? [...new Set(parts)].flatMap((part) => keys.map((key) => key + part))
@@ -167,11 +188,6 @@ export class Layout {
   }
 }
 
-/** Returns the literal itself if it is an integer that a double cannot tell from its neighbours. */
-function exactNumber(source: string): unknown {
-  return /^-?\d{16,}$/.test(source) ? JSON.rawJSON(source) : Number(source)
-}
-
 function liesInArray(record: unknown, field: string): boolean {
   return field.includes('.') && Array.isArray(fieldOf(record, field.slice(0, field.lastIndexOf('.'))))
 }
@@ -184,7 +200,6 @@ function hasDottedName(record: unknown, field: string): boolean {
 }
 
 function problemOf({ multiEntry }: Index, value: unknown): string {
-  if (JSON.isRawJSON(value)) return 'has an integer with more digits than an index can hold; store it as a string'
   const expected = 'must be a string, a number, a boolean or null'
   if (multiEntry) return `${expected}; one field of a record can be an array of those`
   return `${expected}, but ${Array.isArray(value) ? 'is or lies in an array; see multiEntry' : 'is an object'}`

@@ -10,21 +10,41 @@ import { invalidArgument } from '../../client/index.ts'
 import { hasLiterals, isJsonObject, mapFields, own, parseExact } from './record-json.ts'
 import { isSame, type Path } from './schema-output.ts'
 
+const LONG_NUMBER = /\d[\d.]{14,}\d(?:e\+\d+)?/g
+
+export interface Merge {
+  readonly result: unknown
+  /** The stored objects and arrays that have gone, but of which another part may be a changed copy, or the reverse. */
+  readonly displaced: readonly Path[]
+}
+
 /** Keeps the stored form of what did not change, and the fields that the schema does not know. */
-export function merged(record: unknown, seen: unknown, wanted: unknown, mergesElements: boolean): unknown {
-  const gone: Parameters<typeof requireNoHiddenField>[] = []
+export function merged(record: unknown, seen: unknown, wanted: unknown, mergesElements: boolean): Merge {
+  const gone: Path[] = []
+  /** The parents of changed values. */
+  const changed = new Map<string, Path>()
+  /** The objects that have become a copy of another. */
+  const overwritten: Path[] = []
+  let seenText: string | undefined
   let hasNewPart = false
   const replace = (stored: unknown, base: unknown, next: unknown, path: Path): unknown => {
     if (isSame(base, next)) return stored === undefined ? next : stored
-    if (isContainer(stored) && base !== undefined) gone.push([stored, base, path])
-    hasNewPart ||= isContainer(next) && Object.keys(next).length > 0
+    if (isContainer(stored) && base !== undefined) gone.push(path)
+    if (isContainer(next)) hasNewPart ||= Object.keys(next).length > 0
+    else if (next !== undefined && typeof path.at(-1) === 'string')
+      changed.set(JSON.stringify(path.slice(0, -1)), path.slice(0, -1))
     return next
   }
   const merge = (stored: unknown, base: unknown, next: unknown, path: Path): unknown => {
-    if (isJsonObject(stored) && isJsonObject(base) && isJsonObject(next))
+    if (isJsonObject(stored) && isJsonObject(base) && isJsonObject(next)) {
+      if (path.length > 0 && !isSame(base, next) && !isSame(stored, base) && Object.keys(next).length > 0) {
+        seenText ??= sortedJson(seen)
+        if (seenText.includes(sortedJson(next))) overwritten.push(path)
+      }
       return mapFields(Object.keys({ ...stored, ...next }), (name) =>
         merge(own(stored, name), own(base, name), own(next, name), [...path, name]),
       )
+    }
     if (
       !mergesElements ||
       !Array.isArray(stored) ||
@@ -38,29 +58,28 @@ export function merged(record: unknown, seen: unknown, wanted: unknown, mergesEl
       replace(stored[i], base[i], undefined, [...path, i])
     return origins.map((i, at) =>
       i === undefined
-        ? replace(undefined, undefined, next[at], path)
+        ? replace(undefined, undefined, next[at], [...path, at])
         : merge(stored[i], base[i], next[at], [...path, i]),
     )
   }
   const result = merge(record, seen, wanted, [])
-  // A new part may be a changed copy of any that has gone.
-  if (hasNewPart) for (const part of gone) requireNoHiddenField(...part)
-  return result
+  // An object that has changed may have been overwritten with a part, unless it encloses that part.
+  const isOverwritten = (path: Path): boolean =>
+    changed.values().some((parent) => parent.some((name, i) => name !== path[i]))
+  return { result, displaced: [...overwritten, ...gone.filter((path) => hasNewPart || isOverwritten(path))] }
 }
 
 function isContainer(value: unknown): value is object {
   return isJsonObject(value) || Array.isArray(value)
 }
 
-/** Throws if `stored` has a value that its reader has not seen. */
-export function requireNoHiddenField(stored: unknown, base: unknown, path: Path = []): void {
-  if (base === undefined)
-    throw invalidArgument(
-      `the update would erase the stored field ${JSON.stringify(path.join('.'))}, which the schema does not know`,
-      'add that field to the schema, or keep unknown fields as z.looseObject does; to erase it, use put or migrate',
-    )
-  if (!isContainer(stored) || !isContainer(base)) return
-  for (const [name, value] of Object.entries(stored)) requireNoHiddenField(value, own(base, name), [...path, name])
+/** The places below `path` at which the stored record differs from what its reader saw. */
+export function* unseen(stored: unknown, base: unknown, path: Path): Generator<Path> {
+  if (!isContainer(stored) || !isContainer(base)) {
+    if (stored !== base) yield path
+  } else
+    for (const name of Array.isArray(stored) ? stored.keys() : Object.keys(stored))
+      yield* unseen(own(stored, name), own(base, name), [...path, name])
 }
 
 /** Returns the new JSON text, in which each number that comes from the old text is written as it was there. */
@@ -69,6 +88,8 @@ export function withStoredNumbers(oldText: string, newText: string): string {
   const record = parseExact(oldText)
   const longNumbers = new Map<number, Set<string>>()
   collectLongNumbers(record, longNumbers)
+  const integers = [...longNumbers].filter(([, all]) => [...all].some((each) => !/[.eE]/.test(each) && isRounded(each)))
+  const rounded = new Set(integers.flatMap(([number]) => roundedForms(Math.abs(number))))
   const restore = (stored: unknown, base: unknown, next: unknown, isCertain: boolean): unknown => {
     if (isJsonObject(next))
       return mapFields(Object.keys(next), (name) => restore(own(stored, name), own(base, name), next[name], isCertain))
@@ -80,14 +101,22 @@ export function withStoredNumbers(oldText: string, newText: string): string {
         return restore(own(stored, i), own(base, i), element, isCertain && isSure)
       })
     }
-    const number = typeof next === 'string' && isRounded(next) && !oldText.includes(`"${next}"`) ? Number(next) : next
+    const isConverted = typeof next === 'string' && typeof base === 'number' && roundedForms(base).includes(next)
+    if (typeof next === 'string' && !isConverted) {
+      const copy = next.match(LONG_NUMBER)?.find((token) => rounded.has(token) && !oldText.includes(token))
+      if (copy === undefined) return next
+      throw invalidArgument(
+        `the write would store the text ${copy}, which is a stored number after JavaScript has rounded it`,
+        'first convert that number in its own field with String(), which keeps its digits',
+      )
+    }
+    const number = isConverted ? base : next
     if (typeof number !== 'number') return next
-    const spellings = [...(longNumbers.get(number) ?? [])]
-    if (base === number && (isCertain || spellings.length === 0))
-      spellings.splice(0, spellings.length, JSON.stringify(stored))
+    const all = [...(longNumbers.get(number) ?? [])]
+    const spellings = base === number && (isCertain || all.length === 0) ? [JSON.stringify(stored)] : all
     const [spelling] = spellings
     if (spelling === undefined) return next
-    if (spellings.length === 1) return typeof next === 'string' ? spelling : JSON.rawJSON(spelling)
+    if (spellings.length === 1) return !isConverted ? JSON.rawJSON(spelling) : isRounded(spelling) ? spelling : next
     throw invalidArgument(
       `the write moves or removes one of the stored numbers ${spellings[0]} and ${spellings[1]}, which JavaScript cannot tell apart`,
       'store such numbers as strings, or replace the record through POST /collections/put',
@@ -96,9 +125,15 @@ export function withStoredNumbers(oldText: string, newText: string): string {
   return JSON.stringify(restore(record, JSON.parse(oldText), JSON.parse(newText), true))
 }
 
-/** Whether the text may be a long integer that the caller saw rounded, and has converted to a string. */
-function isRounded(text: string): boolean {
-  return /^-?\d{16,21}$/.test(text) && (String(Number(text)) === text || String(BigInt(Number(text))) === text)
+/** Whether the nearest double prints with other significant digits. */
+function isRounded(source: string): boolean {
+  const digitsOf = (text: string): string => /[1-9](\d*[1-9])?/.exec(text.replace(/[eE].*|\./g, ''))?.[0] ?? ''
+  return digitsOf(source) !== digitsOf(String(Number(source)))
+}
+
+/** The ways in which JavaScript prints a number. */
+function roundedForms(number: number): string[] {
+  return Number.isInteger(number) ? [String(number), String(BigInt(number))] : [String(number)]
 }
 
 /** Collects, by value, the spellings of the numbers that have more digits than a double is sure to keep. */

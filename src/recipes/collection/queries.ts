@@ -33,7 +33,7 @@ import {
   type Range,
   toCursor,
 } from './query-range.ts'
-import { hasTime, type TimeForm, timeFormsOf, withStoredTimes } from './query-times.ts'
+import { hasTime, type Sample, sampleOf, withStoredTimes } from './query-times.ts'
 import { parseRecord } from './record-json.ts'
 import { type Decode, isUnreadable } from './records.ts'
 import type { Page, StoredRecord } from './types.ts'
@@ -52,6 +52,8 @@ export interface Reader<Value> {
   readonly source: Source
   readonly decode: Decode<Value>
   readonly hasSchema: boolean
+  /** Its results are text, and it shares its thread with a store, so it neither keeps nor parses much JSON at once. */
+  readonly isText?: boolean
 }
 
 const COUNT_FIELDS = ['index', 'where', 'from', 'to', 'startsWith', 'reverse', 'onInvalid']
@@ -65,6 +67,7 @@ interface Match {
   readonly key: string
   readonly id: string
   readonly bytes: Uint8Array
+  /** Undefined unless the record is known to be JSON. A reader of text gets null instead of the value. */
   readonly json: unknown
 }
 
@@ -74,9 +77,10 @@ interface Matches {
   readonly cursor?: string
 }
 
+const TURN_BYTES_MAX = 256 * 1024
 const INDEX_CHANGED = Symbol('index changed')
 /** Each catalog has its own objects for the indexes. */
-const timeForms = new WeakMap<Index, readonly TimeForm[]>()
+const samplesByIndex = new WeakMap<Index, readonly (Sample | undefined)[]>()
 
 export function sourceOf(client: Client, { signal, timeout, traceparent, consistency }: ReadOptions): Source {
   const request = { signal, timeout, traceparent } as ReadOptions
@@ -86,6 +90,17 @@ export function sourceOf(client: Client, { signal, timeout, traceparent, consist
     getMany: (keys) => client.getMany(keys, options),
     scan: (range) => client.scan({ ...options, ...range }),
     countKeys: (range) => client.count({ ...options, ...range }),
+  }
+}
+
+/** Returns a function to call before parsing a record. It returns a pause whenever other work is due. */
+function pacerOf({ catalog, isText }: Reader<unknown>): (record: Uint8Array) => Promise<void> | undefined {
+  let bytes = 0
+  return ({ length }) => {
+    bytes += length
+    if (!isText || bytes <= TURN_BYTES_MAX) return undefined
+    bytes = length
+    return catalog.pause(1, {})
   }
 }
 
@@ -99,8 +114,11 @@ export async function list<Value>(reader: Reader<Value>, query: Query): Promise<
   const { matches, cursor } = await readPage(reader, hasTime(query) ? await withTimes(reader, query) : query)
   const items: StoredRecord<Value>[] = []
   const invalid: string[] = []
+  const pace = pacerOf(reader)
   for (const { id, bytes, json } of matches)
     try {
+      const pause = json === undefined && pace(bytes)
+      if (pause) await pause
       const value = reader.decode(id, bytes, json)
       items.push({ id, value: isPromise(value) ? await value : value })
     } catch (error) {
@@ -115,6 +133,7 @@ export async function* scan<Value>(reader: Reader<Value>, given: Query): AsyncIt
   const skips = skipsInvalid(given)
   let left = toLimit(given.limit, Number.MAX_SAFE_INTEGER)
   const query = hasTime(given) ? await withTimes(reader, given) : given
+  const pace = pacerOf(reader)
   let cursor: string | undefined
   for (let size = SMALL_ROUND_ENTRIES; ;) {
     const limit = Math.min(left, size)
@@ -126,6 +145,8 @@ export async function* scan<Value>(reader: Reader<Value>, given: Query): AsyncIt
     let pageBytes = 1
     for (const { id, bytes, json } of page.matches) {
       pageBytes += bytes.length
+      const pause = json === undefined && pace(bytes)
+      if (pause) await pause
       let value: Value
       try {
         const decoded = reader.decode(id, bytes, json)
@@ -192,21 +213,31 @@ async function readPage(reader: Reader<unknown>, query: Query): Promise<Matches>
   return page ?? { matches: [] }
 }
 
-/** Converts the times of a query to their stored form. The first such query of an index reads one of its records. */
+/** Converts the times of a query to their stored form. The first such query of an index reads one or two of its records. */
 async function withTimes(reader: Reader<unknown>, query: Query): Promise<Query> {
   if (query.index === undefined) return query
   const named = (): Index | undefined => reader.catalog.latest.indexes.find(({ name }) => name === query.index)
   let index = named()
-  let forms = index && timeForms.get(index)
-  if (forms === undefined) {
-    const [sample] = (await readPage(reader, { index: query.index, limit: 1 })).matches
+  let samples = (index && samplesByIndex.get(index)) ?? []
+  // The first record may lack a field that has a default.
+  for (const reverse of samples.length > 0 ? [] : [false, true]) {
+    const [record] = (await readPage(reader, { index: query.index, reverse, limit: 1 })).matches
     index = named()
-    if (sample === undefined || index === undefined) return query
-    const read = await Promise.try(reader.decode, sample.id, sample.bytes).catch(() => undefined)
-    forms = timeFormsOf(index, sample.json, read)
-    if (read !== undefined) timeForms.set(index, forms)
+    if (record === undefined || index === undefined) return query
+    const read = await Promise.try(reader.decode, record.id, record.bytes).catch(() => undefined)
+    const json = parseRecord(record.bytes)
+    samples = index.fields.map((field, i) => samples[i] ?? sampleOf(field, json, read))
+    if (samples.includes(undefined)) continue
+    if (read !== undefined) samplesByIndex.set(index, samples)
+    break
   }
-  return withStoredTimes(present(index, 'the index'), forms, query)
+  const found = present(index, 'the index')
+  const converted = withStoredTimes(found, samples, query)
+  const [given, stored] = [query, converted].map(({ where = {} }) => fixedFields(found, where).join(''))
+  if (given === stored || samples.some((sample) => sample?.isDate)) return converted
+  // Records may spell times in several ways, and each must stay possible to match.
+  const { matches } = await readPage(reader, { index: query.index, where: query.where, limit: 1 })
+  return matches.length > 0 ? { ...converted, where: query.where } : converted
 }
 
 export async function find<Value>(
@@ -314,21 +345,26 @@ async function readMatches(
 
 /** The definition is read after the entries, so it proves that they were complete. */
 async function confirm(
-  { catalog, source }: Reader<unknown>,
+  reader: Reader<unknown>,
   index: Index,
   entries: readonly { readonly key: string; readonly id: string }[],
   range?: Range,
 ): Promise<Match[] | typeof INDEX_CHANGED> {
+  const { catalog, source, isText } = reader
   const { layout } = catalog
   // The entries of a multi-entry index can name a record many times.
   const ids = index.multiEntry ? [...new Set(entries.map(({ id }) => id))] : entries.map(({ id }) => id)
   const values = await source.getMany([...ids.map((id) => layout.records + id), layout.definition])
   if (!currentOf(catalog.decode(values.at(-1)), index)?.ready) return INDEX_CHANGED
   const records = new Map<string, Omit<Match, 'key'> & { readonly keys: readonly string[] }>()
+  const pace = pacerOf(reader)
   for (const [i, id] of ids.entries()) {
     const bytes = values[i]
+    if (bytes === undefined) continue
+    const pause = pace(bytes)
+    if (pause) await pause
     const json = parseRecord(bytes)
-    if (bytes !== undefined) records.set(id, { id, bytes, json, keys: layout.keysOf(index, id, json) })
+    records.set(id, { id, bytes, json: isText ? null : json, keys: layout.keysOf(index, id, json) })
   }
   const matches: Match[] = []
   for (const { key, id } of entries) {

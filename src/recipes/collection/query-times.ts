@@ -6,14 +6,20 @@ import { isDate } from '../../base/index.ts'
 import { invalidArgument } from '../../client/index.ts'
 import type { Declaration } from './definition.ts'
 import type { Query } from './query-range.ts'
-import { fieldOf, isJsonObject, mapFields, own } from './record-json.ts'
+import { fieldOf, isJsonObject, mapFields } from './record-json.ts'
 
-/** `date` is a `Date` for readers, `instant` is its JSON, and `utc` any other time in UTC. `day` has no time of day. */
-export type TimeForm = 'date' | 'instant' | 'utc' | 'day' | 'number' | 'other'
+/** The value of a field in one record. */
+export interface Sample {
+  readonly stored: unknown
+  /** Whether readers get a `Date`. */
+  readonly isDate: boolean
+}
 
 const DAY = /^\d{4}-\d\d-\d\d$/
-const ZONED = /^\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:?\d\d)$/
-const UTC = /(Z|\+00:?00)$/
+const ZONED = /^\d{4}-\d\d-\d\d[T ][\d:.]+(Z|[+-]\d\d(:?\d\d)?)$|^\w{3},? .{1,30} GMT/
+const UTC = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?(Z|\+00(?::?00)?)$/
+/** As a bound, a time with a T and no zone is a prefix of the stored text, and needs no conversion. */
+const LOCAL = /^\d{4}-\d\d-\d\d([T ])[\d:.]+$/
 const JSON_DATE = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/
 /** As milliseconds, these are in the years 1973 and 5138. */
 const TIMESTAMP_MIN = 1e11
@@ -24,46 +30,49 @@ export function hasTime({ where, from, to }: Query): boolean {
 }
 
 function isTime(value: unknown): value is Date | number | string {
-  if (typeof value === 'string') return DAY.test(value) || ZONED.test(value)
+  if (typeof value === 'string') return DAY.test(value) || ZONED.test(value) || LOCAL.test(value)
   return isDate(value)
     ? !Number.isNaN(value.getTime())
     : typeof value === 'number' && value >= TIMESTAMP_MIN && value < TIMESTAMP_MAX
 }
 
-/** The form of each field of the index, in a record as it is stored and as it is read. */
-export function timeFormsOf({ fields, defaults }: Declaration, stored: unknown, read: unknown): TimeForm[] {
-  return fields.map((field) => {
-    const [value, seen] = [stored, read].map((record) =>
-      [fieldOf(record, field) ?? own(defaults, field)].flat().find((each) => each !== null),
-    )
-    if (typeof value !== 'string') return typeof value === 'number' ? 'number' : 'other'
-    if (JSON_DATE.test(value)) return isDate(seen) ? 'date' : 'instant'
-    return DAY.test(value) ? 'day' : ZONED.test(value) && UTC.test(value) ? 'utc' : 'other'
-  })
+/** Returns undefined if the record lacks the field. */
+export function sampleOf(field: string, record: unknown, read: unknown): Sample | undefined {
+  const [stored, seen] = [record, read].map((each) => [fieldOf(each, field)].flat().find((value) => value !== null))
+  return stored === undefined ? undefined : { stored, isDate: isDate(seen) }
 }
 
 /** Converts the times of a query. Throws if one has no equivalent. */
-export function withStoredTimes({ fields }: Declaration, forms: readonly TimeForm[], query: Query): Query {
+export function withStoredTimes(
+  { fields }: Declaration,
+  samples: readonly (Sample | undefined)[],
+  query: Query,
+): Query {
   const convert = (field: string | undefined, value: unknown, isBound: boolean): unknown => {
-    if (!isTime(value)) return value
-    const form = forms[fields.indexOf(field ?? '')]
-    const isZoned = typeof value === 'string' && ZONED.test(value)
-    if (form === 'date') return new Date(value)
-    if (isBound && isZoned && (form === 'instant' || (form === 'utc' && !UTC.test(value)))) return new Date(value)
-    // Records may spell the same time in several ways.
-    if (!isBound && ((form === 'instant' && isZoned && !JSON_DATE.test(value)) || (form === 'utc' && isDate(value))))
-      throw invalidArgument(
-        `the field ${field} holds times in another form than the one to match`,
-        form === 'utc' ? 'pass the string as it is stored' : 'pass a Date',
-      )
-    if (form === 'day' && (isDate(value) || isZoned))
+    const sample = samples[fields.indexOf(field ?? '')]
+    if (!isTime(value) || sample === undefined) return value
+    if (typeof sample.stored === 'number' && isDate(value))
+      throw invalidArgument(`the field ${field} holds numbers, which a Date does not match`, 'pass a number')
+    const stored = String(sample.stored)
+    const isInstant = isDate(value) || ZONED.test(String(value))
+    if (isBound && LOCAL.exec(String(value))?.[1] === 'T') return value
+    if (JSON_DATE.test(stored)) return (isInstant || sample.isDate) && !isDate(value) ? new Date(value) : value
+    if (isInstant && DAY.test(stored))
       throw invalidArgument(
         `the field ${field} holds days, which a time does not match`,
         "pass a day, such as '2027-03-03'",
       )
-    if (form === 'number' && isDate(value))
-      throw invalidArgument(`the field ${field} holds numbers, which a Date does not match`, 'pass a number')
-    return value
+    const [, fraction = '', zone] = UTC.exec(stored) ?? []
+    const ms = new Date(value).getTime()
+    if (!isInstant || zone === undefined || Number.isNaN(ms)) return value
+    // Without its zone and trailing zeros, a bound sorts before every spelling of its time.
+    const text = new Date(isBound && fraction === '' && zone === 'Z' ? Math.ceil(ms / 1000) * 1000 : ms).toISOString()
+    const exact = (typeof value === 'string' && fraction !== '' && UTC.exec(value)?.[1]) || text.slice(19, -1)
+    const digits = exact.replace(/\.?0*$/, '')
+    return (
+      text.slice(0, 19).replace('T', stored.charAt(10)) +
+      (isBound ? digits : (digits || fraction.slice(0, 1)).padEnd(fraction.length, '0') + zone)
+    )
   }
   const { where, from, to } = query
   const next = fields[isJsonObject(where) ? Object.keys(where).length : 0]

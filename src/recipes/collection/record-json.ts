@@ -14,15 +14,22 @@ export function recordText(bytes: Uint8Array | undefined): string | undefined {
 
 /** Parses a stored record. Returns undefined if it is absent or not JSON, and is therefore in no index. */
 export function parseRecord(bytes: Uint8Array | undefined): unknown {
-  return parse(recordText(bytes))
+  return parseText(recordText(bytes))
 }
 
-/** Like `parseRecord`, but each number that `JSON.stringify` would write differently is a `JSON.RawJSON`. */
-export function parseExact(text: string | undefined): unknown {
-  if (text === undefined || !hasLiterals(text)) return parse(text)
-  return parse(text, (_, value, { source = '' }) =>
+/** Parses JSON so that each number that `JSON.stringify` would write differently is a `JSON.RawJSON`. This is slow. */
+export function parseExact(text: string): unknown {
+  return JSON.parse(text, (_, value, { source = '' }) =>
     typeof value === 'number' && String(value) !== source ? JSON.rawJSON(source) : value,
   )
+}
+
+/** The doubles to which the integers of the text are rounded. */
+export function roundedIntegers(text: string): Set<number> {
+  const integers = text
+    .match(NUMBER)
+    ?.filter((source) => /^-?\d{16,}$/.test(source) && String(Number(source)) !== source)
+  return new Set(integers?.map(Number))
 }
 
 /** False if parsing and serialising the text would keep all of its numbers as they are written. */
@@ -30,12 +37,9 @@ export function hasLiterals(text: string): boolean {
   return text.match(NUMBER)?.some((source) => String(Number(source)) !== source) === true
 }
 
-function parse(
-  text: string | undefined,
-  reviver?: (name: string, value: unknown, context: { source?: string }) => unknown,
-): unknown {
+export function parseText(text: string | undefined): unknown {
   try {
-    return text === undefined ? undefined : JSON.parse(text, reviver)
+    return text === undefined ? undefined : JSON.parse(text)
   } catch {
     return undefined
   }

@@ -14,19 +14,22 @@
 import { utf8Encode } from '../../base/index.ts'
 import { invalidArgument } from '../../client/index.ts'
 import { ENTRIES_MAX, type Index } from './layout.ts'
-import { merged, requireNoHiddenField } from './merge.ts'
+import { merged, unseen } from './merge.ts'
 import { fieldOf, own } from './record-json.ts'
 import { type Decoder, InputSearch } from './schema-inputs.ts'
-import { childOf, isObject, isSame, jsonOf, NonJson, Output, typeOf } from './schema-output.ts'
+import { childOf, isObject, isSame, jsonOf, NonJson, Output, type Path, typeOf } from './schema-output.ts'
 
 /** Each costs one validation. */
 const HIDDEN_FIELDS_MAX = 200
+/** No schema accepts this as a scalar. */
+const NONSENSE = { '': null }
 
 /** The record that an update found. */
 export interface Found {
   readonly stored: unknown
   /** The input that stands for the output which the function receives. */
   readonly base: unknown
+  readonly search: InputSearch
 }
 
 /** Returns the JSON text to store for a valid value. */
@@ -48,15 +51,18 @@ export async function storedForm(
   if (old === undefined) return JSON.stringify(form)
   const candidate = await mergedForm(search, old, form)
   if (candidate !== undefined) return JSON.stringify(await indexable(search, candidate, indexes, 'update'))
-  requireNoHiddenField(old.stored, old.base)
+  await requireNothingLost(old, [[]])
   return JSON.stringify(form)
 }
 
 /** Returns undefined if no merge has the result that the caller wants. */
-async function mergedForm(search: InputSearch, { stored, base }: Found, form: unknown): Promise<unknown> {
+async function mergedForm(search: InputSearch, old: Found, form: unknown): Promise<unknown> {
+  const { stored, base } = old
   let candidate: unknown
   for (const mergesElements of [true, false]) {
-    candidate = merged(stored, base, form, mergesElements)
+    const { result, displaced } = merged(stored, base, form, mergesElements)
+    await requireNothingLost(old, displaced)
+    candidate = result
     if (await search.readsBack(candidate)) return candidate
   }
   // The schema consumes some of the fields that it does not return, as in a renaming. Only the others can stay.
@@ -71,6 +77,22 @@ async function mergedForm(search: InputSearch, { stored, base }: Found, form: un
     if (await search.readsBack(more)) kept = more
   }
   return kept
+}
+
+/** Throws if these parts of the record have a field that the schema drops, or a value that it replaces. */
+async function requireNothingLost({ stored, base, search }: Found, parts: readonly Path[]): Promise<void> {
+  let probes = HIDDEN_FIELDS_MAX
+  for (const part of parts)
+    for (const path of unseen(part.reduce(own, stored), part.reduce(own, base), part)) {
+      const parent = path.slice(0, -1).reduce(childOf, search.output.tree)
+      const isUnknown = path.reduce(own, base) === undefined && !Object.hasOwn(Object(parent), path.at(-1) ?? '')
+      const mayBeReplaced = path.reduce(own, stored) !== null && probes-- > 0
+      if (isUnknown || (mayBeReplaced && (await search.readsBack(withField(stored, path, NONSENSE)))))
+        throw invalidArgument(
+          `the update would erase the stored value of ${JSON.stringify(path.join('.'))}, which the schema does not know`,
+          'extend the schema, or keep unknown fields as z.looseObject does; to erase the value, use put or migrate',
+        )
+    }
 }
 
 function hiddenFields(stored: unknown, base: unknown): string[][] {
@@ -96,7 +118,7 @@ export async function indexedForm(
   if (misreadFields(search.output, stored, indexes).length === 0) return stored
   // A record that lacks a generated default never reads back.
   const input = (await search.readsBack(stored)) ? undefined : await search.find()
-  const form = input === undefined ? stored : merged(stored, input, input, true)
+  const form = input === undefined ? stored : merged(stored, input, input, true).result
   const before = migrated?.from === undefined ? search.output : new Output(migrated.from)
   return await indexable(search, form, indexes, migrated === undefined ? 'normalise' : 'update', before)
 }
@@ -123,7 +145,7 @@ export async function otherDefault(
 export async function toFound(codec: Decoder, stored: unknown, value: unknown): Promise<Found> {
   const search = new InputSearch(codec, stored, value, 'merge')
   const base = await search.find()
-  if (base !== undefined) return { stored, base }
+  if (base !== undefined) return { stored, base, search }
   throw invalidArgument(
     `update requires a schema that leaves its own output unchanged, but this one changes ${search.mismatch}`,
     'use get and put in db.transact, and convert the record back to the input of the schema',
@@ -193,10 +215,9 @@ async function isReplaced(
   wanted: unknown,
 ): Promise<boolean> {
   const stored = path.reduce(own, form)
-  const nonsense = { '': null }
   const misread = Array.isArray(stored) ? [...stored.keys()].filter((i) => !isSame(stored[i], own(wanted, i))) : []
-  for (const probe of [nonsense, ...misread.slice(0, ENTRIES_MAX).map((i) => (stored as unknown[]).with(i, nonsense))])
-    if (await search.readsBack(withField(form, path, probe))) return true
+  for (const place of [path, ...misread.slice(0, ENTRIES_MAX).map((i) => [...path, i])])
+    if (await search.readsBack(withField(form, place, NONSENSE))) return true
   return false
 }
 
@@ -208,9 +229,10 @@ function isInputOnly({ tree, isOpaque }: Output, path: readonly string[], stored
   return !isOpaque && !Object.hasOwn(Object(path.slice(0, -1).reduce(childOf, tree)), path.at(-1) ?? '')
 }
 
-/** Returns a copy. A path through anything but objects changes nothing. */
-function withField(record: unknown, [name, ...rest]: readonly string[], value: unknown): unknown {
+/** Returns a copy. A path through anything but objects, or arrays by position, changes nothing. */
+function withField(record: unknown, [name, ...rest]: Path, value: unknown): unknown {
   if (name === undefined) return value
+  if (typeof name === 'number' && Array.isArray(record)) return record.with(name, withField(record[name], rest, value))
   if (record !== undefined && !isObject(record)) return record
   return { ...record, [name]: withField(own(record, name), rest, value) }
 }

@@ -77,7 +77,7 @@ export class TextCollection {
 
   #reader(options: ReadOptions): Reader<string> {
     const catalog = this.#catalog
-    return { catalog, source: sourceOf(catalog.client, options), decode: this.#decode, hasSchema: false }
+    return { catalog, source: sourceOf(catalog.client, options), decode: this.#decode, hasSchema: false, isText: true }
   }
 
   async #write(kind: Write['kind'], id: string, next: Write['next'], options: TextWriteOptions): Promise<boolean> {

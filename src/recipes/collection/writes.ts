@@ -13,7 +13,6 @@ import {
   type BatchOperation,
   type Client,
   type CommitHooks,
-  invalidArgument,
   type RequestOptions,
   type TransactOptions,
   type Tx,
@@ -26,7 +25,7 @@ import { FlotillaError } from '../../protocol/error-api/index.ts'
 import { isTooLarge } from './batches.ts'
 import { type Catalog, definitionText, type Stored, type Version, withoutIndexes } from './definition.ts'
 import { type Entries, entryTtl, type Index, type Layout } from './layout.ts'
-import { fieldOf, hasLiterals, isJsonObject, parseExact, parseRecord, recordText } from './record-json.ts'
+import { fieldOf, isJsonObject, parseRecord, parseText, recordText, roundedIntegers } from './record-json.ts'
 
 export interface Write {
   readonly id: string
@@ -293,7 +292,7 @@ async function readAhead(catalog: Catalog, { tx, hooks, state }: TxSource, write
     const text = needsRecord(write)
       ? undefined
       : await Promise.try(write.next, old, catalog.bindingOf(catalog.latest)).catch(() => undefined)
-    return [parseRecord(old), parseExact(text)].flatMap((record) =>
+    return [parseRecord(old), parseText(text)].flatMap((record) =>
       unique.flatMap((index) => layout.keysOf(index, write.id, record)),
     )
   }
@@ -416,15 +415,14 @@ export function entryChanges(
   const changes: EntryChanges = { puts: [], deletes: [], claims: [], releases: [], abandoned: [] }
   if (indexes.length === 0) return changes
   const oldText = recordText(oldBytes)
-  const old = parseExact(oldText)
-  const next = parseExact(newText)
-  if (next === undefined && newText !== undefined) throw invalidArgument('a record must not be nested so deeply')
+  const old = parseText(oldText)
+  const next = parseText(newText)
   const { layout } = catalog
-  const befores = layout.entriesOf(indexes, id, old)
-  const afters = layout.entriesOf(indexes, id, next)
+  const befores = layout.entriesOf(indexes, id, old, oldText)
+  const afters = layout.entriesOf(indexes, id, next, newText)
   // 0.7.0 indexed a long integer as the nearest double. Readers still use that entry, so it must follow its record.
-  const keysOf = (entries: Entries = [], index: Index, text = ''): string[] =>
-    Array.isArray(entries) ? entries : hasLiterals(text) ? layout.keysOf(index, id, JSON.parse(text)) : []
+  const keysOf = (entries: Entries = [], index: Index, record: unknown, text = ''): string[] =>
+    Array.isArray(entries) ? entries : roundedIntegers(text).size > 0 ? layout.keysOf(index, id, record) : []
   for (const [i, index] of indexes.entries()) {
     if (
       !Array.isArray(afters[i]) &&
@@ -434,8 +432,8 @@ export function entryChanges(
       changes.abandoned.push(index)
       continue
     }
-    const had = keysOf(befores[i], index, oldText)
-    const has = keysOf(afters[i], index, newText)
+    const had = keysOf(befores[i], index, old, oldText)
+    const has = keysOf(afters[i], index, next, newText)
     for (const key of leavesEntries ? [] : had)
       if (!has.includes(key)) (index.unique ? changes.releases : changes.deletes).push(key)
     // An unchanged entry is written too, because it may be missing or need another TTL.
@@ -490,11 +488,23 @@ function checkRevision({ name }: Layout, { id, ifRevision }: Write, old: Stored 
 function recordExists({ name }: Layout, id: string): FlotillaError {
   const message = `the collection ${name} already has a record with this id`
   const details = { collection: name, ids: [id] }
-  return new FlotillaError({ ...PRECONDITION_FAILED, reason: 'record-exists', message, details })
+  return new FlotillaError({
+    ...PRECONDITION_FAILED,
+    reason: 'record-exists',
+    message,
+    hint: 'choose another id, or use put',
+    details,
+  })
 }
 
 function valueTaken({ name }: Layout, index: Index, holder: string): FlotillaError {
   const message = `another record of the collection ${name} has the same value in the unique index ${index.name}`
   const details = { collection: name, index: index.name, ids: [holder] }
-  return new FlotillaError({ ...PRECONDITION_FAILED, reason: 'unique-violation', message, details })
+  return new FlotillaError({
+    ...PRECONDITION_FAILED,
+    reason: 'unique-violation',
+    message,
+    hint: 'choose another value, or change the record that details.ids names',
+    details,
+  })
 }

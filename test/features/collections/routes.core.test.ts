@@ -7,6 +7,7 @@ import { LIMITS } from '../../../src/base/index.ts'
 import { connect } from '../../../src/index.ts'
 import { Collection } from '../../../src/recipes/index.ts'
 import { startStore } from '../../support/cluster/running-store.ts'
+import { startHarness } from '../../support/gateway/harness.ts'
 
 const NAME = 'shop/users'
 const INDEXES = { city: { fields: ['city', 'age'] }, email: { fields: ['email'], unique: true } } as const
@@ -205,7 +206,53 @@ test('a page is limited in size, and a count is not', async (t) => {
   for (let i = 0; i < 80; i++) await db.put(`${NAME}/id/${i}`, large)
   assert.equal((await call('list', {})).json.code, 'BATCH_TOO_LARGE')
   assert.equal((await call('list', { limit: 5 })).json.items.length, 5)
-  assert.equal((await call('count', {})).json.count, 80)
+  for (const query of [{}, { onInvalid: 'skip' }]) assert.equal((await call('count', query)).json.count, 80)
+})
+
+test('a collection cannot lie among the records of another', async (t) => {
+  const { call, assertClean } = await start(t)
+  const statuses = [`${NAME}/id/1`, `${NAME}/_ix`, 'other/id/1'].map(
+    async (collection) => (await call('put', { collection, id: 'x', value: user(1) })).status,
+  )
+  assert.deepEqual(await Promise.all(statuses), [400, 400, 200])
+  await assertClean()
+})
+
+async function startFake(t: TestContext, options: Parameters<typeof startHarness>[1] = {}) {
+  const h = await startHarness(t, options)
+  const put = async (collection: string) =>
+    (
+      await h.ask('/collections/put', { method: 'POST', body: JSON.stringify({ collection, id: '1', value: {} }) })
+    ).json()
+  return { router: h.router, put }
+}
+
+test('a write that fails unexpectedly has an unknown outcome once it has been sent', async (t) => {
+  const { router, put } = await startFake(t)
+  t.mock.method(router, 'get', () => Promise.reject(new Error('lost')), { times: 1 })
+  t.mock.method(router, 'txn', () => Promise.reject(new Error('lost')))
+  assert.deepEqual([(await put('a')).outcome, (await put('a')).outcome], ['none', 'unknown'])
+})
+
+test('a request does not continue in another cluster', async (t) => {
+  let cluster = 'first'
+  const { router, put } = await startFake(t, { clusterIdentity: () => cluster })
+  router.before = () => {
+    cluster = 'second'
+  }
+  assert.deepEqual([(await put('a')).reason, router.records.size], ['cluster-replaced', 0])
+})
+
+test('the gateway caches the definitions of 500 collections', async (t) => {
+  const { router, put } = await startFake(t)
+  const reads = t.mock.method(router, 'get')
+  const readsFor = async (name: string) => {
+    const before = reads.mock.callCount()
+    assert.deepEqual(await put(name), { ok: true })
+    return reads.mock.callCount() - before
+  }
+  for (let i = 0; i <= 500; i++) await put(`c${i}`)
+  assert.deepEqual([await readsFor('c1'), await readsFor('c0')], [0, 1])
 })
 
 test('a namespace can be binary', async (t) => {

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { mock } from 'node:test'
 import { z } from 'zod'
 import { Catalog } from '../../../src/recipes/collection/definition.ts'
+import { TextCollection } from '../../../src/recipes/collection/index.ts'
 import { Collection, type Progress } from '../../../src/recipes/index.ts'
 import {
   assertClean,
@@ -78,6 +79,17 @@ collectionTest('putMany and scan take records that fill many requests', async ({
   assert.equal(await users.putMany(large), 12)
   assert.equal(await users.migrate((old) => ({ ...old, age: 1 })), 12)
   assert.equal(await users.count({ index: 'team', where: { team: 'red', age: 1 } }), 12)
+})
+
+collectionTest('a reader of text lets other work run between large records', async ({ db, users }) => {
+  await users.putMany(numbered(4).map((id) => [id, { ...user(id), note: 'x'.repeat(200_000) }] as const))
+  const texts = new TextCollection(db, 'users')
+  const pause = mock.method(Catalog.prototype, 'pause')
+  await texts.list({ index: 'team' })
+  await texts.list({})
+  await texts.count({ onInvalid: 'skip' })
+  pause.mock.restore()
+  assert.equal(pause.mock.callCount(), 9)
 })
 
 collectionTest('putMany and migrate lose no concurrent write', async ({ users, spawn }) => {

@@ -69,6 +69,47 @@ collectionTest('a long number keeps its digits when it is converted to a string'
   assert.equal(await storedText(db), '{"a":"369553424691494913","b":["1234567890123456789"],"c":"369553424691494901"}')
 })
 
+collectionTest('a rounded number is not stored as text, and other text stays as it is', async ({ db }) => {
+  const users = new Collection<Json>(db, 'users')
+  await db.put(
+    'users/id/1',
+    '{"a":9007199254740993,"b":2000000000000000.0,"c":1234567890123456789012,"d":0.12345678901234567891}',
+  )
+  for (const copy of [(old: Json) => String(old.a), (old: Json) => `g${old.a}`, (old: Json) => `${old.c}`])
+    await assert.rejects(
+      users.update('1', (old) => ({ ...old, e: copy(old) })),
+      /has rounded it/,
+    )
+  await users.update('1', (old) => ({ ...old, b: String(old.b), c: String(old.c), d: String(old.d) }))
+  assert.equal(
+    await storedText(db),
+    '{"a":9007199254740993,"b":"2000000000000000","c":"1234567890123456789012","d":"0.12345678901234567891"}',
+  )
+})
+
+collectionTest('an element keeps a value that the schema replaces, and can lose one that it clears', async ({ db }) => {
+  const note = z
+    .string()
+    .nullish()
+    .transform((text) => text ?? undefined)
+  const line = z.object({ n: z.number(), state: z.enum(['open']).catch('open'), note })
+  const users = new Collection(db, 'users', { schema: z.object({ current: line, lines: z.array(line) }) })
+  const put = (last: object) => db.json().put('users/id/1', { current: { n: 0 }, lines: [{ n: 1 }, { n: 2, ...last }] })
+  const changes = [
+    (old: Json) => ({ ...old, lines: old.lines.toReversed() }),
+    (old: Json) => ({ ...old, lines: old.lines.with(1, { ...old.lines[1], n: 5 }) }),
+    (old: Json) => ({ current: old.lines.pop(), lines: old.lines }),
+  ]
+  for (const change of changes) {
+    for (const last of [{ state: 'archived' }, { discount: 5 }]) {
+      await put(last)
+      await assert.rejects(users.update('1', change), /would erase/)
+    }
+    await put({ note: null })
+    await users.update('1', change)
+  }
+})
+
 collectionTest('the entry that 0.7.0 gave a long integer follows its record', async ({ db }) => {
   const users = new Collection<Json>(db, 'users', { indexes: { n: { fields: ['n'] } } })
   await users.put('1', { n: 2 ** 53 }, { ttl: 100 })
@@ -140,6 +181,20 @@ collectionTest('only migrate without a function overwrites a value that the sche
   assert.equal(await storedText(db), '{"one":"z","many":["a","z"],"name":"m","key":"m"}')
   await users.migrate()
   assert.equal(await storedText(db), '{"one":"b","many":["a","b"],"name":"m","key":"m"}')
+})
+
+collectionTest('an unknown field does not pass to an object that takes the place of its own', async ({ db }) => {
+  const place = z.object({ city: z.string() })
+  const users = new Collection(db, 'users', { schema: z.object({ a: place, b: place }) })
+  await db.put('users/id/1', '{"a":{"city":"Oslo","zip":1},"b":{"city":"Rome","zip":2}}')
+  await assert.rejects(
+    users.update('1', ({ a, b }) => ({ a: b, b: a })),
+    /"a\.zip"/,
+  )
+  await assert.rejects(
+    users.update('1', ({ a }) => ({ a, b: a })),
+    /"b\.zip"/,
+  )
 })
 
 collectionTest('an update of a renamed field keeps the fields that the schema does not know', async ({ db }) => {
@@ -323,7 +378,14 @@ collectionTest('a time in a query takes the stored form, or is refused', async (
   for (const hour of ['09', '10', '11'])
     await events.put(hour, { at: `2027-03-03T${hour}:00:00Z`, day: '2027-03-03', ms: 1 })
   const ten = new Date('2027-03-03T10:00:00Z')
-  for (const time of [ten, ten.getTime(), '2027-03-03T10:00:00Z', '2027-03-03T12:00:00+02:00']) {
+  for (const time of [
+    ten,
+    ten.getTime(),
+    '2027-03-03T10:00:00Z',
+    '2027-03-03T12:00:00+02:00',
+    '2027-03-03 10:00:00+00',
+    ten.toUTCString(),
+  ]) {
     assert.deepEqual(idsOf(await events.list({ index: 'at', from: time })), ['10', '11'])
     assert.equal(await events.count({ index: 'at', to: time }), 1)
     assert.equal((await events.find('at', { at: time }))?.id, '10')
@@ -337,20 +399,27 @@ collectionTest('a time in a query takes the stored form, or is refused', async (
   assert.equal(await events.count({ index: 'day', where: { day: '2027-03-03' } }), 3)
 })
 
-collectionTest('a time that is stored as text is matched only in its own form', async ({ db }) => {
-  const indexes = {
-    json: { fields: ['json'] },
-    utc: { fields: ['utc'] },
-    day: { fields: ['day'], defaults: { day: '2027-01-01' } },
+collectionTest('a time in UTC is matched however it is spelt', async ({ db }) => {
+  const spellings = [':00Z', ':00.000Z', ':00+00:00', ':00.000000+00:00']
+  const ten = new Date('2027-03-03T10:00:00Z')
+  for (const [i, spelling] of spellings.entries()) {
+    const events = new Collection(db, `events${i}`, { indexes: { at: { fields: ['at'], defaults: { at: 0 } } } })
+    await events.putMany([
+      ['none', {}],
+      ...['09', '10', '11'].map((hour) => [hour, { at: `2027-03-03T${hour}:00${spelling}` }] as const),
+    ])
+    const ids = async (query: object) => idsOf(await events.list({ index: 'at', ...query }))
+    for (const at of [ten, '2027-03-03T12:00:00+02:00', ...spellings.map((each) => `2027-03-03T10:00${each}`)])
+      assert.deepEqual(
+        [await ids({ where: { at } }), await ids({ from: at }), await ids({ to: at })],
+        [['10'], ['10', '11'], ['none', '09']],
+        `${spelling} ${at}`,
+      )
+    assert.deepEqual(await ids({ from: new Date(ten.getTime() + 500) }), ['11'])
+    const other = '2027-03-03T10:30:00.5Z'
+    await events.put('other', { at: other })
+    assert.deepEqual(await ids({ where: { at: other } }), ['other'])
   }
-  const events = new Collection(db, 'events', { indexes })
-  const utc = '2027-03-03T10:00:00Z'
-  await events.put('1', { json: new Date(utc), utc })
-  await assert.rejects(events.count({ index: 'json', where: { json: utc } }), { ...INVALID, hint: 'pass a Date' })
-  await assert.rejects(events.count({ index: 'utc', where: { utc: new Date(utc) } }), INVALID)
-  await assert.rejects(events.count({ index: 'day', from: new Date(utc) }), /holds days/)
-  assert.equal(await events.count({ index: 'utc', from: '2027-03-03T11:00:00+02:00' }), 1)
-  assert.equal(await events.count({ index: 'utc', where: { utc } }), 1)
 })
 
 collectionTest('a call that changes nothing does not bring back a deleted collection', async ({ db, users, spawn }) => {

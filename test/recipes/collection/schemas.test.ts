@@ -16,11 +16,12 @@ collectionTest('an update by older code keeps the fields that only a newer schem
   const lines = [1, 2, 3].map((tax) => ({ item: tax === 1 ? 'a' : 'b', tax }))
   await newer.put('1', { price: 1, note: 'x', sku: 'S', to: { item: 'a', zip: 7 }, lines })
   await old.update('1', ({ note: _, ...order }) => {
-    order.to.item = 'b'
-    return { ...order, price: 2, lines: order.lines.slice(1) }
+    order.to.item = 'z'
+    return { ...order, price: 2 }
   })
+  await old.update('1', (order) => ({ ...order, lines: order.lines.slice(1) }))
   await old.update('1', (order) => ({ ...order, lines: [...order.lines, { item: 'c' }] }))
-  const expected = { price: 2, sku: 'S', to: { item: 'b', zip: 7 }, lines: [...lines.slice(1), { item: 'c' }] }
+  const expected = { price: 2, sku: 'S', to: { item: 'z', zip: 7 }, lines: [...lines.slice(1), { item: 'c' }] }
   assert.deepEqual(await newer.find('sku', { sku: 'S' }), { id: '1', value: expected })
 })
 

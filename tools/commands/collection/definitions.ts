@@ -7,7 +7,7 @@
 import type { Key } from '../../../shard-map/index.ts'
 import { type CollectionName, latin1ToBytes, splitCollectionName } from '../../../src/base/index.ts'
 import type { KeySpan } from '../../../src/protocol/index.ts'
-import { DEFINITION, RECORDS, RESERVED } from '../../../src/recipes/collection/index.ts'
+import { DEFINITION, possibleOwners, RECORDS, RESERVED } from '../../../src/recipes/collection/index.ts'
 import { CliError, displayKey, EXIT, jsonKey, keyOf, keyPath, type Session, UsageError } from '../../cli/index.ts'
 import { withRetries } from '../../cli/retry.ts'
 import { keyAfter, spanOf } from '../../transfer/keys.ts'
@@ -27,7 +27,6 @@ export interface JsonName {
   readonly keyEncoding?: 'base64'
 }
 
-const OWNED = [RESERVED, RECORDS]
 /** Pages start small after each skip, because the next collection often follows at once. */
 const PAGE_KEYS_MIN = 16
 const PAGE_KEYS_MAX = 1000
@@ -77,7 +76,7 @@ export async function* scanCollections(
       if (found === undefined) continue
       // The definition of an enclosing collection may lie outside the prefix.
       if (await isOwned(session, `${found.fullName}/`.slice(0, span.start.length + RESERVED.length))) continue
-      owned.push(...OWNED.map((part) => found.fullName + part))
+      owned.push(...[RESERVED, RECORDS].map((part) => found.fullName + part))
       yield found
     }
     await onPage(keys.length)
@@ -97,9 +96,8 @@ async function readKeys(session: Session, span: KeySpan, limit: number): Promise
 
 /** Whether a collection owns all keys with this prefix. It does not count if the token cannot read its definition. */
 async function isOwned(session: Session, prefix: Key): Promise<boolean> {
-  for (let end = prefix.indexOf('/'); end >= 0; end = prefix.indexOf('/', end + 1)) {
-    if (!OWNED.some((part) => prefix.startsWith(part, end))) continue
-    const owner = await readCollection(session, prefix.slice(0, end)).catch(absentOn('PERMISSION_DENIED'))
+  for (const name of possibleOwners(prefix)) {
+    const owner = await readCollection(session, name).catch(absentOn('PERMISSION_DENIED'))
     if (owner !== undefined) return true
   }
   return false

@@ -1,12 +1,15 @@
 /** `flotilla collection export`: writes a snapshot of the records in the format of `record-format.ts`. */
-import { rm } from 'node:fs/promises'
+import { existsSync } from 'node:fs'
+import { rename, rm } from 'node:fs/promises'
 import type { Key } from '../../../shard-map/index.ts'
 import { latin1ToBytes, parseJson, utf8Decode } from '../../../src/base/index.ts'
 import { RECORDS } from '../../../src/recipes/collection/index.ts'
 import { openPrivateFile } from '../../../src/storage/files/index.ts'
 import {
   asFileError,
+  CliError,
   displayKey,
+  EXIT,
   fileError,
   keyOf,
   printable,
@@ -43,16 +46,28 @@ export async function exportRecords(session: Session, fullName: Key, path: strin
 
 async function exportToFile(session: Session, fullName: Key, path: string): Promise<Counts> {
   const shown = printable(path)
-  await using file = await openPrivateFile(path, 'ax').catch((error: unknown) => {
+  if (existsSync(path))
+    throw new CliError(EXIT.failed, 'INVALID_ARGUMENT', `${shown} cannot be written: it already exists`)
+  // A partial export would look like a complete one.
+  const partial = `${path}.${session.context.clock.wallMs()}.partial`
+  let isInterrupted = false
+  session.context.onSignal(() => {
+    if (isInterrupted) session.context.exit(EXIT.interrupted)
+    isInterrupted = true
+  })
+  await using file = await openPrivateFile(partial, 'ax').catch((error: unknown) => {
     throw fileError('written', shown, error)
   })
   let counts: Counts
   try {
-    counts = await writeLines(session, fullName, false, (text) => file.appendFile(text))
+    counts = await writeLines(session, fullName, false, (text) => {
+      if (isInterrupted) throw new CliError(EXIT.interrupted, 'ABORTED', `interrupted; ${shown} was not written`)
+      return file.appendFile(text)
+    })
     await file.sync()
+    await rename(partial, path)
   } catch (error) {
-    // A partial export would look like a complete one.
-    await rm(path, { force: true })
+    await rm(partial, { force: true })
     throw asFileError(error, shown) ?? error
   }
   const summary = { ...jsonName(fullName), file: path, ...counts }

@@ -80,11 +80,11 @@ function fromExport(object: JsonObject, members: Members): TextRecord {
 
 /** A number becomes the id as it is written, so that it keeps its digits. */
 function idOf(object: JsonObject, members: Members, field: string): string {
+  if (isExported(members)) throw invalidRecord(object, 'is from flotilla collection export; omit --id to import it')
   let text: string | undefined = object.text
   for (const name of field.split('.')) text = text && jsonMember(text, name)?.text
   const quoted = JSON.stringify(field)
-  if (text === undefined)
-    throw invalidRecord(object, `has no field ${quoted}${isExported(members) ? '; omit --id to import an export' : ''}`)
+  if (text === undefined) throw invalidRecord(object, `has no field ${quoted}`)
   const value: unknown = JSON.parse(text)
   if (typeof value === 'string') return value
   if (typeof value === 'number') return text

@@ -24,7 +24,8 @@ export class InvalidLineError extends Error {
 }
 
 /** Ends the message about input that looks like plain JSON records instead of keys and values. */
-export const RECORDS_HINT = '; for JSON records, use flotilla collection import NAME FILE --id FIELD'
+export const RECORDS_HINT =
+  '; for JSON records, use flotilla collection import NAME FILE --id FIELD, or without --id for its own export'
 
 /** The position and encoding with which to start reading. */
 export interface ReadPosition {

@@ -21,6 +21,7 @@ import {
   rejection,
   validated,
 } from '../../../gateway/index.ts'
+import { isNested } from '../client.ts'
 import { type Action, REQUESTS } from './schemas.ts'
 
 /** The limit of a body apart from its record. It has room for a name, an id and a cursor that are fully escaped. */
@@ -53,6 +54,8 @@ export async function readRequest<Name extends Action>(
   if (recordBytesMax > 0 && record === undefined) throw fields.wrongType('value', 'the record')
   const { collection: _, keyEncoding: __, ...values } = validated(schema, fields.all)
   const target = targetOf(exchange, fields)
+  if (record !== undefined && (await isNested(exchange, boundField(fields, 'collection') ?? '')))
+    throw invalidArgument('the collection lies among the records or index entries of another collection')
   if (record !== undefined) values.value = checkedRecord(record.text, recordBytesMax)
   else
     for (const { name, text } of jsonMembers(body)) if (QUERY_VALUES.includes(name)) values[name] = parseExactJson(text)

@@ -1,7 +1,7 @@
 /** `flotilla collection add-index`, `drop-index`, `import` and `export` against a running store. */
 import assert from 'node:assert/strict'
 import { hash } from 'node:crypto'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { connect } from '../../../../src/index.ts'
@@ -172,6 +172,8 @@ test('an export imports again with the same ids, text and TTLs, also from a term
   for (const [i, text] of texts.entries()) await source.put(`${i}"\n\u009b`, text)
   await source.put('expiring', '{}', { ttl: 1000 })
   const file = path.join(folder, 'export.ndjson')
+  const interrupted = await cli(['export', 'source', '--file', file], { onSignal: (stop) => stop('SIGINT') })
+  assert.deepEqual([interrupted.exitCode, readdirSync(folder).filter((name) => name.startsWith('export'))], [130, []])
   assert.deepEqual(await json('export', 'source', '--file', file), { name: 'source', file, records: 10, skipped: 0 })
   assert.equal((await cli(['export', 'source', '--file', file])).exitCode, 1)
   const piped = (await cli(['export', 'source'])).stdout
@@ -187,7 +189,7 @@ test('an export imports again with the same ids, text and TTLs, also from a term
     )
     assert.equal(ttls.length, 1)
   }
-  assert.match((await cli(['import', 'copy', file, '--id', 'id'])).stderr, /omit --id/)
+  assert.match((await cli(['import', 'copy', file, '--id', 'recordId'])).stderr, /omit --id/)
   assert.equal((await cli(['export', 'none'])).exitCode, 3)
 
   await db.put('source/id/broken', '{')
