@@ -23,7 +23,7 @@ export function merged(record: unknown, seen: unknown, wanted: unknown, mergesEl
   const gone: Path[] = []
   /** The parents of changed values. */
   const changed = new Map<string, Path>()
-  /** The objects that have become a copy of another. */
+  /** The objects that have become a copy of another, and the scalars that may have given way to an equal one. */
   const overwritten: Path[] = []
   let seenText: string | undefined
   let hasNewPart = false
@@ -53,9 +53,15 @@ export function merged(record: unknown, seen: unknown, wanted: unknown, mergesEl
       stored.length !== base.length
     )
       return replace(stored, base, next, path)
-    const origins = originsOf(stored, base, next).map(({ i, isCertain }) => (isCertain ? i : undefined))
-    for (const i of new Set(base.keys()).difference(new Set(origins)))
+    // A scalar has no parts, so it can follow a mere guess.
+    const origins = originsOf(stored, base, next).map(({ i, isCertain }, at) =>
+      isCertain || !isContainer(next[at]) ? i : undefined,
+    )
+    const added = new Set(next.filter((_, at) => origins[at] === undefined))
+    for (const i of new Set(base.keys()).difference(new Set(origins))) {
+      if (added.has(base[i])) overwritten.push([...path, i])
       replace(stored[i], base[i], undefined, [...path, i])
+    }
     return origins.map((i, at) =>
       i === undefined
         ? replace(undefined, undefined, next[at], [...path, at])

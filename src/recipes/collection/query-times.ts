@@ -18,8 +18,11 @@ export interface Sample {
 const DAY = /^\d{4}-\d\d-\d\d$/
 const ZONED = /^\d{4}-\d\d-\d\d[T ][\d:.]+(Z|[+-]\d\d(:?\d\d)?)$|^\w{3},? .{1,30} GMT/
 const UTC = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?(Z|\+00(?::?00)?)$/
-/** As a bound, a time with a T and no zone is a prefix of the stored text, and needs no conversion. */
-const LOCAL = /^\d{4}-\d\d-\d\d([T ])[\d:.]+$/
+/** As a bound, a time without a zone is a prefix of the stored text. */
+const LOCAL = /^\d{4}-\d\d-\d\d[T ][\d:.]+$/
+/** The text of a later year starts with a plus sign, which would sort first. */
+const LAST_MS = Date.UTC(10_000, 0) - 1
+const AFTER_ALL_TIMES = '9999-13'
 const JSON_DATE = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/
 /** As milliseconds, these are in the years 1973 and 5138. */
 const TIMESTAMP_MIN = 1e11
@@ -55,18 +58,22 @@ export function withStoredTimes(
       throw invalidArgument(`the field ${field} holds numbers, which a Date does not match`, 'pass a number')
     const stored = String(sample.stored)
     const isInstant = isDate(value) || ZONED.test(String(value))
-    if (isBound && LOCAL.exec(String(value))?.[1] === 'T') return value
+    const [, fraction = '', zone] = UTC.exec(stored) ?? []
+    const ms = new Date(value).getTime()
+    const boundMs = fraction === '' && zone === 'Z' ? Math.ceil(ms / 1000) * 1000 : ms
+    if (isBound && zone !== undefined) {
+      if (LOCAL.test(String(value))) return String(value).replace(/[T ]/, stored.charAt(10))
+      if (isInstant && boundMs > LAST_MS) return AFTER_ALL_TIMES
+    }
     if (JSON_DATE.test(stored)) return (isInstant || sample.isDate) && !isDate(value) ? new Date(value) : value
     if (isInstant && DAY.test(stored))
       throw invalidArgument(
         `the field ${field} holds days, which a time does not match`,
         "pass a day, such as '2027-03-03'",
       )
-    const [, fraction = '', zone] = UTC.exec(stored) ?? []
-    const ms = new Date(value).getTime()
     if (!isInstant || zone === undefined || Number.isNaN(ms)) return value
     // Without its zone and trailing zeros, a bound sorts before every spelling of its time.
-    const text = new Date(isBound && fraction === '' && zone === 'Z' ? Math.ceil(ms / 1000) * 1000 : ms).toISOString()
+    const text = new Date(isBound ? boundMs : ms).toISOString()
     const exact = (typeof value === 'string' && fraction !== '' && UTC.exec(value)?.[1]) || text.slice(19, -1)
     const digits = exact.replace(/\.?0*$/, '')
     return (

@@ -85,14 +85,24 @@ async function requireNothingLost({ stored, base, search }: Found, parts: readon
   for (const part of parts)
     for (const path of unseen(part.reduce(own, stored), part.reduce(own, base), part)) {
       const parent = path.slice(0, -1).reduce(childOf, search.output.tree)
-      const isUnknown = path.reduce(own, base) === undefined && !Object.hasOwn(Object(parent), path.at(-1) ?? '')
-      const mayBeReplaced = path.reduce(own, stored) !== null && probes-- > 0
-      if (isUnknown || (mayBeReplaced && (await search.readsBack(withField(stored, path, NONSENSE)))))
+      const [value, seen] = [stored, base].map((record) => path.reduce(own, record))
+      const name = path.at(-1)
+      const isUnknown = seen === undefined && typeof name === 'string' && !Object.hasOwn(Object(parent), name)
+      const isSameTime = typeof seen === 'string' && !isObject(value) && new Date(value as string).toJSON() === seen
+      const mayBeReplaced = value !== null && !isSameTime
+      if (isUnknown || (mayBeReplaced && (probes-- <= 0 || (await isIgnored(search, stored, path)))))
         throw invalidArgument(
           `the update would erase the stored value of ${JSON.stringify(path.join('.'))}, which the schema does not know`,
           'extend the schema, or keep unknown fields as z.looseObject does; to erase the value, use put or migrate',
         )
     }
+}
+
+/** Whether the record reads the same whatever is at this path. */
+async function isIgnored(search: InputSearch, record: unknown, path: Path): Promise<boolean> {
+  if (!(await search.readsBack(withField(record, path, NONSENSE)))) return false
+  // Coercion makes any object true.
+  return path.reduce(childOf, search.output.tree) !== true || (await search.readsBack(withField(record, path, null)))
 }
 
 function hiddenFields(stored: unknown, base: unknown): string[][] {
@@ -217,7 +227,7 @@ async function isReplaced(
   const stored = path.reduce(own, form)
   const misread = Array.isArray(stored) ? [...stored.keys()].filter((i) => !isSame(stored[i], own(wanted, i))) : []
   for (const place of [path, ...misread.slice(0, ENTRIES_MAX).map((i) => [...path, i])])
-    if (await search.readsBack(withField(form, place, NONSENSE))) return true
+    if (await isIgnored(search, form, place)) return true
   return false
 }
 

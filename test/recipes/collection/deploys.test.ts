@@ -110,6 +110,32 @@ collectionTest('an element keeps a value that the schema replaces, and can lose 
   }
 })
 
+collectionTest('a replaced scalar follows its element, and converted ones are no obstacle', async ({ db }) => {
+  const state = z.enum(['open', 'done']).catch('open')
+  const line = z.object({ at: z.coerce.date(), isOn: z.coerce.boolean(), state })
+  const tags = z.array(z.string()).transform((all) => all.filter(Boolean))
+  const users = new Collection(db, 'users', {
+    schema: z.object({ states: z.array(state), lines: z.array(line), tags }),
+  })
+  const lines = Array.from({ length: 202 }, (_, i) => ({
+    at: `${2000 + i}-01-01T00:00:00Z`,
+    isOn: i ? true : 1,
+    state: 'open',
+  }))
+  const record = { states: ['archived', 'done', 'open'], lines, tags: ['a', ''] }
+  const reverse = (old: Json) => ({ ...old, lines: old.lines.toReversed() })
+  await db.json().put('users/id/1', { ...record, lines: [...lines, { ...lines[1], at: 0, state: 'archived' }] })
+  await assert.rejects(users.update('1', reverse), /lines\.202\.state/)
+  await db.json().put('users/id/1', record)
+  await assert.rejects(
+    users.update('1', (old) => ({ ...old, states: old.states.slice(0, 2) })),
+    /states\.0/,
+  )
+  await users.update('1', (old) => ({ ...reverse(old), states: ['done', 'open', 'open'] }))
+  assert.deepEqual((await db.json<Json>().get('users/id/1')).states, ['done', 'archived', 'open'])
+  assert.deepEqual((await users.update('1', (old) => ({ ...old, tags: [...old.tags, 'c'] })))?.tags, ['a', 'c'])
+})
+
 collectionTest('the entry that 0.7.0 gave a long integer follows its record', async ({ db }) => {
   const users = new Collection<Json>(db, 'users', { indexes: { n: { fields: ['n'] } } })
   await users.put('1', { n: 2 ** 53 }, { ttl: 100 })
@@ -416,6 +442,8 @@ collectionTest('a time in UTC is matched however it is spelt', async ({ db }) =>
         `${spelling} ${at}`,
       )
     assert.deepEqual(await ids({ from: new Date(ten.getTime() + 500) }), ['11'])
+    for (const to of [new Date('9999-12-31T23:59:59.999Z'), new Date(8e15), '2027-03-03 11:30'])
+      assert.deepEqual(await ids({ from: ten, to }), ['10', '11'])
     const other = '2027-03-03T10:30:00.5Z'
     await events.put('other', { at: other })
     assert.deepEqual(await ids({ where: { at: other } }), ['other'])
