@@ -61,7 +61,7 @@ export function withStoredTimes(
     const [, fraction = '', zone] = UTC.exec(stored) ?? []
     const ms = new Date(value).getTime()
     const boundMs = fraction === '' && zone === 'Z' ? Math.ceil(ms / 1000) * 1000 : ms
-    if (isBound && zone !== undefined) {
+    if (isBound && (zone !== undefined || LOCAL.test(stored))) {
       if (LOCAL.test(String(value))) return String(value).replace(/[T ]/, stored.charAt(10))
       if (isInstant && boundMs > LAST_MS) return AFTER_ALL_TIMES
     }

@@ -14,7 +14,7 @@
 import { utf8Encode } from '../../base/index.ts'
 import { invalidArgument } from '../../client/index.ts'
 import { ENTRIES_MAX, type Index } from './layout.ts'
-import { merged, unseen } from './merge.ts'
+import { merged, sortedJson, unseen } from './merge.ts'
 import { fieldOf, own } from './record-json.ts'
 import { type Decoder, InputSearch } from './schema-inputs.ts'
 import { childOf, isObject, isSame, jsonOf, NonJson, Output, type Path, typeOf } from './schema-output.ts'
@@ -84,13 +84,15 @@ async function requireNothingLost({ stored, base, search }: Found, parts: readon
   let probes = HIDDEN_FIELDS_MAX
   for (const part of parts)
     for (const path of unseen(part.reduce(own, stored), part.reduce(own, base), part)) {
-      const parent = path.slice(0, -1).reduce(childOf, search.output.tree)
       const [value, seen] = [stored, base].map((record) => path.reduce(own, record))
-      const name = path.at(-1)
-      const isUnknown = seen === undefined && typeof name === 'string' && !Object.hasOwn(Object(parent), name)
-      const isSameTime = typeof seen === 'string' && !isObject(value) && new Date(value as string).toJSON() === seen
-      const mayBeReplaced = value !== null && !isSameTime
-      if (isUnknown || (mayBeReplaced && (probes-- <= 0 || (await isIgnored(search, stored, path)))))
+      const isUnknown = seen === undefined && !isConsumed(stored, search.output, path)
+      const mayBeReplaced = !isUnknown && value !== null && !isRespelt(value, seen)
+      if (mayBeReplaced && probes-- === 0)
+        throw invalidArgument(
+          `the update moves or changes elements with more than ${HIDDEN_FIELDS_MAX} values that the schema converts`,
+          'use get and put in db.transact, which stores them as they read',
+        )
+      if (isUnknown || (mayBeReplaced && (await isIgnored(search, stored, path))))
         throw invalidArgument(
           `the update would erase the stored value of ${JSON.stringify(path.join('.'))}, which the schema does not know`,
           'extend the schema, or keep unknown fields as z.looseObject does; to erase the value, use put or migrate',
@@ -98,11 +100,26 @@ async function requireNothingLost({ stored, base, search }: Found, parts: readon
     }
 }
 
+/** Whether the schema knows a value that it does not return: a field that it clears, or an empty or repeated element. */
+function isConsumed(stored: unknown, { tree }: Output, path: Path): boolean {
+  const parent = path.slice(0, -1).reduce(childOf, tree)
+  const siblings = path.slice(0, -1).reduce(own, stored)
+  if (!Array.isArray(siblings)) return Object.hasOwn(Object(parent), path.at(-1) ?? '')
+  return Array.isArray(parent) && new Set(siblings.filter(Boolean).map(sortedJson)).size <= parent.length
+}
+
+/** Whether a scalar differs from its reading only in type, case, white space or the form of a time. */
+function isRespelt(value: unknown, seen: unknown): boolean {
+  if (typeof value === 'object') return false
+  const isSameTime = typeof seen === 'string' && new Date(value as string).toJSON() === seen
+  return isSameTime || String(value).trim().toLowerCase() === String(seen).toLowerCase()
+}
+
 /** Whether the record reads the same whatever is at this path. */
 async function isIgnored(search: InputSearch, record: unknown, path: Path): Promise<boolean> {
   if (!(await search.readsBack(withField(record, path, NONSENSE)))) return false
   // Coercion makes any object true.
-  return path.reduce(childOf, search.output.tree) !== true || (await search.readsBack(withField(record, path, null)))
+  return path.reduce(childOf, search.output.tree) !== true || (await search.readsBack(withField(record, path, 0)))
 }
 
 function hiddenFields(stored: unknown, base: unknown): string[][] {

@@ -136,6 +136,24 @@ collectionTest('a replaced scalar follows its element, and converted ones are no
   assert.deepEqual((await users.update('1', (old) => ({ ...old, tags: [...old.tags, 'c'] })))?.tags, ['a', 'c'])
 })
 
+collectionTest('an update tells converted values from those that the schema filters or replaces', async ({ db }) => {
+  const known = z.array(z.string()).transform((all) => all.filter((each) => each !== 'new'))
+  const line = z.object({ n: z.coerce.number(), isOn: z.boolean().nullable().catch(true) })
+  const users = new Collection(db, 'users', { schema: z.object({ known, lines: z.array(line) }) })
+  const lines = Array.from({ length: 300 }, (_, n) => ({ n: String(n), isOn: null }))
+  const reverse = (old: Json) => ({ ...old, lines: old.lines.toReversed() })
+  await db.json().put('users/id/1', { known: ['a', 'new'], lines: [...lines, { n: -1, isOn: 'maybe' }] })
+  await assert.rejects(
+    users.update('1', (old) => ({ ...old, known: [...old.known, 'b'] })),
+    /known\.1/,
+  )
+  await assert.rejects(users.update('1', reverse), /lines\.300\.isOn/)
+  await db.json().put('users/id/1', { known: [], lines: lines.map((each) => ({ ...each, n: `0${each.n}` })) })
+  await assert.rejects(users.update('1', reverse), /more than 200 values/)
+  await db.json().put('users/id/1', { known: [], lines })
+  assert.equal((await users.update('1', reverse))?.lines[0]?.n, 299)
+})
+
 collectionTest('the entry that 0.7.0 gave a long integer follows its record', async ({ db }) => {
   const users = new Collection<Json>(db, 'users', { indexes: { n: { fields: ['n'] } } })
   await users.put('1', { n: 2 ** 53 }, { ttl: 100 })
