@@ -107,7 +107,7 @@ export class Layout {
 
   /** The keys of a record's entries. `record` is parsed JSON, or undefined if there is none. */
   keysOf(index: Index, id: string, record: unknown): string[] {
-    const entries = this.#entriesOf(index, id, record, ENTRIES_MAX)
+    const entries = this.#entriesOf(index, id, record)
     return Array.isArray(entries) ? entries : []
   }
 
@@ -118,66 +118,57 @@ export class Layout {
       rounded ??= roundedIntegers(text)
       return rounded.has(number)
     }
-    const all = indexes.map((): Entries => [])
+    const all = indexes.map((index) => this.#entriesOf(index, id, record, isRounded))
+    // Without arrays, the limit on indexes is the lower one.
+    if (!indexes.some(({ multiEntry }) => multiEntry)) return all
     let left = ENTRIES_MAX
     for (const ready of [true, false])
       for (const [i, index] of indexes.entries()) {
-        if (index.ready !== ready) continue
-        const entries = this.#entriesOf(index, id, record, left, isRounded)
-        if (Array.isArray(entries)) left -= entries.length
-        all[i] = entries
+        const entries = all[i]
+        if (index.ready !== ready || !Array.isArray(entries)) continue
+        if (entries.length > left) all[i] = tooManyEntries(index)
+        else left -= entries.length
       }
     return all
   }
 
-  #entriesOf(
-    index: Index,
-    id: string,
-    record: unknown,
-    entriesMax: number,
-    isRounded?: (number: number) => boolean,
-  ): Entries {
+  #entriesOf(index: Index, id: string, record: unknown, isRounded?: (number: number) => boolean): Entries {
     if (record === undefined) return []
     if (!isJsonObject(record))
       return invalidArgument(
         'a record of a collection with indexes must be an object',
         'pass the object, not its JSON text',
       )
-    let keys = [this.prefixOf(index)]
-    let hasArray = false
+    // With an array, each key is `head`, an element and `tail`.
+    let head = ''
+    let elements: Set<string> | undefined
+    let tail = this.prefixOf(index)
+    let isComplete = true
     for (const field of index.fields) {
       const found = fieldOf(record, field)
-      const isArray: boolean =
-        Array.isArray(found) && index.multiEntry === true && !hasArray && !liesInArray(record, field)
-      hasArray ||= isArray
       if (found === undefined && hasDottedName(record, field))
         return unindexable(index, field, 'is a path through nested objects, but the record has a name with a dot')
-      const values = isArray ? (found as unknown[]) : [found === undefined ? own(index.defaults, field) : found]
-      const parts: string[] = []
-      for (const value of values) {
-        if (value === undefined || value === null) continue
-        if (typeof value === 'object') return unindexable(index, field, problemOf(index, value))
-        if (typeof value === 'number' && !Number.isSafeInteger(Math.trunc(value)) && isRounded?.(value))
-          return unindexable(
-            index,
-            field,
-            'has an integer with more digits than an index can hold; store it as a string',
-          )
-        parts.push(encodeField(value as Scalar, index))
+      if (index.multiEntry && elements === undefined && Array.isArray(found) && !liesInArray(record, field)) {
+        head = tail
+        tail = ''
+        elements = new Set()
+        for (const element of found) {
+          const part = partOf(index, field, element, isRounded)
+          if (typeof part === 'object') return part
+          if (part !== undefined) elements.add(part)
+        }
+        continue
       }
-      keys = isArray
-        ? [...new Set(parts)].flatMap((part) => keys.map((key) => key + part))
-        : parts[0] === undefined
-          ? []
-          : keys.map((key) => key + parts[0])
+      const part = partOf(index, field, found === undefined ? own(index.defaults, field) : found, isRounded)
+      if (typeof part === 'object') return part
+      if (part === undefined) isComplete = false
+      else tail += part
     }
-    if (keys.length > entriesMax)
-      return invalidArgument(
-        `a record must have at most ${ENTRIES_MAX} entries in all indexes, but has more with the index ${index.name}`,
-        'store the elements of a long array as records of another collection',
-      )
-    if (!index.unique) keys = keys.map((key) => key + escaped(id))
-    if (keys.every((key) => this.fits(key))) return keys
+    if (!isComplete) return []
+    if (elements !== undefined && elements.size > ENTRIES_MAX) return tooManyEntries(index)
+    if (!index.unique) tail += escaped(id)
+    const keys = elements === undefined ? [tail] : Array.from(elements, (element) => head + element + tail)
+    if (keys.every(this.fits, this)) return keys
     const message = `an entry of the index ${index.name} must have at most ${LIMITS.keyBytesMax} bytes`
     return invalid('KEY_TOO_LARGE', message, 'index a prefix or a hash of a long field, or use a shorter id')
   }
@@ -186,6 +177,20 @@ export class Layout {
   fits(key: string): boolean {
     return 3 * key.length <= this.#keyBytesMax || utf8Encode(key).length <= this.#keyBytesMax
   }
+}
+
+/** Encodes a value of a field. Returns undefined if it is missing or null. */
+function partOf(
+  index: Index,
+  field: string,
+  value: unknown,
+  isRounded?: (number: number) => boolean,
+): string | FlotillaError | undefined {
+  if (value === undefined || value === null) return undefined
+  if (typeof value === 'object') return unindexable(index, field, problemOf(index, value))
+  if (typeof value === 'number' && !Number.isSafeInteger(Math.trunc(value)) && isRounded?.(value))
+    return unindexable(index, field, 'has an integer with more digits than an index can hold; store it as a string')
+  return encodeField(value as Scalar, index)
 }
 
 function liesInArray(record: unknown, field: string): boolean {
@@ -203,6 +208,13 @@ function problemOf({ multiEntry }: Index, value: unknown): string {
   const expected = 'must be a string, a number, a boolean or null'
   if (multiEntry) return `${expected}; one field of a record can be an array of those`
   return `${expected}, but ${Array.isArray(value) ? 'is or lies in an array; see multiEntry' : 'is an object'}`
+}
+
+function tooManyEntries({ name }: Index): FlotillaError {
+  return invalidArgument(
+    `a record must have at most ${ENTRIES_MAX} entries in all indexes, but has more with the index ${name}`,
+    'store the elements of a long array as records of another collection',
+  )
 }
 
 function unindexable({ name }: Index, field: string, problem: string): FlotillaError {

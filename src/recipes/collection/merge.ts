@@ -172,6 +172,6 @@ function originsOf(
 
 export function sortedJson(value: unknown): string {
   return JSON.stringify(value, (_, each) =>
-    isJsonObject(each) ? mapFields(Object.keys(each).sort(), (name) => each[name]) : each,
+    isJsonObject(each) && !JSON.isRawJSON(each) ? mapFields(Object.keys(each).sort(), (name) => each[name]) : each,
   )
 }

@@ -356,22 +356,23 @@ async function confirm(
   const ids = index.multiEntry ? [...new Set(entries.map(({ id }) => id))] : entries.map(({ id }) => id)
   const values = await source.getMany([...ids.map((id) => layout.records + id), layout.definition])
   if (!currentOf(catalog.decode(values.at(-1)), index)?.ready) return INDEX_CHANGED
-  const records = new Map<string, Omit<Match, 'key'> & { readonly keys: readonly string[] }>()
+  const records: { readonly json: unknown; readonly keys: readonly string[] }[] = []
   const pace = pacerOf(reader)
   for (const [i, id] of ids.entries()) {
     const bytes = values[i]
-    if (bytes === undefined) continue
-    const pause = pace(bytes)
+    const pause = bytes && pace(bytes)
     if (pause) await pause
     const json = parseRecord(bytes)
-    records.set(id, { id, bytes, json: isText ? null : json, keys: layout.keysOf(index, id, json) })
+    records.push({ json: isText ? null : json, keys: layout.keysOf(index, id, json) })
   }
+  const positions = index.multiEntry && new Map(ids.map((id, i) => [id, i]))
   const matches: Match[] = []
-  for (const { key, id } of entries) {
-    const record = records.get(id)
-    if (record === undefined || !record.keys.includes(key)) continue
+  for (const [at, { key, id }] of entries.entries()) {
+    const i = positions?.get(id) ?? at
+    const [bytes, record] = [values[i], records[i]]
+    if (bytes === undefined || record === undefined || !record.keys.includes(key)) continue
     const isRepeated = range && record.keys.length > 1 && !comesFirst(layout.prefixOf(index), range, key, record.keys)
-    if (!isRepeated) matches.push({ key, id, bytes: record.bytes, json: record.json })
+    if (!isRepeated) matches.push({ key, id, bytes, json: record.json })
   }
   return matches
 }

@@ -46,7 +46,7 @@ export function parseText(text: string | undefined): unknown {
 }
 
 export function isJsonObject(value: unknown): value is JsonObject {
-  return typeof value === 'object' && value !== null && !Array.isArray(value) && !JSON.isRawJSON(value)
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
 export function own(parent: unknown, name: string | number): unknown {
@@ -60,8 +60,9 @@ export function mapFields(names: readonly string[], valueAt: (name: string) => u
 
 /** Follows a dotted path. An array on the way is returned, because an index cannot descend into one. */
 export function fieldOf(record: unknown, path: string): unknown {
+  if (!path.includes('.')) return isJsonObject(record) ? own(record, path) : undefined
   let value = record
-  for (const name of path.includes('.') ? path.split('.') : [path]) {
+  for (const name of path.split('.')) {
     value = isJsonObject(value) ? own(value, name) : undefined
     if (Array.isArray(value)) break
   }

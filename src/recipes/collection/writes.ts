@@ -207,7 +207,8 @@ export async function tryPredicted(
     if (reads.some(({ value }) => value !== undefined && catalog.layout.idIn(value) !== prediction.write.id)) break
     conditions.push(...prediction.conditions, ...reads.map(({ key, revision }) => ({ key, revision })))
     const existing = prediction.kept.filter((key) => entries.get(key)?.value !== undefined)
-    operations.push(...prediction.operations.filter(({ key }) => !existing.includes(key as string)))
+    for (const operation of prediction.operations)
+      if (!existing.includes(operation.key as string)) operations.push(operation)
     results.push(prediction.written)
   }
   return operations.length === 0 || (await catalog.commit(version, conditions, operations, request()))
