@@ -52,6 +52,8 @@ export class Reservation {
   isOvertaken = false
   isStuck = false
   isOpen = false
+  /** Its wait has timed out, and it keeps its place until its router asks again. */
+  isAway = false
   isOver = false
 
   constructor(wait: Wait, turn: Reservation['turn'], untilMs: number) {

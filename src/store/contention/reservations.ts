@@ -27,7 +27,8 @@
  *   parked, and its coordinator releases them before it asks for turns.
  * - A transaction has the same age in all shards, and waits only for older ones, so turns do not deadlock. If a
  *   wrong clock makes leaders disagree, one of the turns lapses.
- * - A request waits for at most half of its timeout, so that its outcome stays definite.
+ * - A request waits for at most half of its timeout, so that its outcome stays definite. A turn keeps its place while its
+ *   router asks again.
  * - A reservation behind a stuck lock holds nothing back, because that would not free its keys.
  */
 import { type Clock, LIMITS, NONE, type Timer } from '../../base/index.ts'
@@ -63,6 +64,8 @@ const DEADLINE_SLACK_MS = 500
 const CLOCK_STEP_MS = 2_000
 /** Below the first wait of a router's request, which is a second. */
 const YIELD_AGE_MS = 500
+/** Covers a round trip and the backoff of a router. */
+const AWAY_MS = 500
 const SWEEP_MS = 10
 /** Twice the resolution of a rank. */
 const RANK_STEP_MS = 2 ** -11
@@ -137,7 +140,7 @@ export class Reservations {
     const turnMs = Math.max(contender.turnMs, earlierMs)
     const reservation = new Reservation(wait, { ...contender, rank, turnMs, takesLocks, isOptional, isLost }, untilMs)
     reservation.hasMetReaders = own?.hasMetReaders === true
-    // The age counts too, because a wait that has timed out leaves no turn behind.
+    // The age counts too, because a wait that has timed out may leave no turn behind.
     reservation.yieldsToWriters = own !== undefined || (ticket?.ageMs ?? 0) >= YIELD_AGE_MS
     this.#add(replica, reservation)
     return Math.max(0, Math.ceil(contender.rank - rank))
@@ -208,9 +211,13 @@ export class Reservations {
         actions.push(wait.resume)
       } else if (nowMs >= reservation.untilMs) {
         reservation.isOver = true
-        if (wait === undefined) queue.lapse(reservation)
-        else if (turn?.isOptional === true) actions.push(wait.resume)
-        else actions.push(() => this.#reject(replica, wait.call, reservation.locks.at(-1)))
+        if (wait === undefined) {
+          if (!reservation.isAway) queue.lapse(reservation)
+        } else if (turn?.isOptional === true) actions.push(wait.resume)
+        else {
+          if (turn?.isReturning === true) keepPlace(reservation, Math.min(nowMs + AWAY_MS, turn.deadlineMs))
+          actions.push(() => this.#reject(replica, wait.call, reservation.locks.at(-1)))
+        }
       }
     }
     queue.prune()
@@ -354,6 +361,14 @@ export class Reservations {
     for (const replica of this.#queues.keys()) this.#options.wake(replica)
     this.#timer = this.#queues.size === 0 ? undefined : this.#clock.after(SWEEP_MS, this.#sweep)
   }
+}
+
+/** Otherwise, a younger turn would be granted during the retry, and its run would be wasted. */
+function keepPlace(reservation: Reservation, untilMs: number): void {
+  reservation.isOver = false
+  reservation.isAway = true
+  reservation.wait = undefined
+  reservation.untilMs = untilMs
 }
 
 function turnEndMs({ isOpen }: Reservation, { turnMs, deadlineMs }: Contender, nowMs: number): number {

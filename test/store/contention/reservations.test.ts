@@ -234,6 +234,22 @@ test('a turn that is granted late ends by the deadline of its transaction', () =
   assert.deepEqual([admitsAfter(9_900), admitsAfter(200)], [false, true])
 })
 
+test('a turn whose wait has timed out keeps its place for a moment', () => {
+  const leader = new Leader()
+  leader.lose('holder', commit('k', 'k'), leader.ticket(1, 0, { workMs: 550 }))
+  const call = leader.write(commit('k', 'k'), {}, 2_000)
+  const wait = { call, access: leader.reservations.accessOf(call), resume() {} }
+  const turn = { takesLocks: false, isOptional: false, isLost: () => true }
+  leader.reservations.waitForTurn(leader.replica, { ...wait, ...turn }, leader.ticket(2))
+  leader.clock.advance(1)
+  leader.lose('younger', commit('k', 'k'), leader.ticket(3))
+  leader.clock.advance(1_050)
+  leader.win(commit('k', 'k'), leader.ticket(1, 1_053))
+  assert.deepEqual([leader.replies.length, leader.resumed], [1, ['holder']])
+  leader.clock.advance(500)
+  assert.deepEqual(leader.resumed, ['holder', 'younger'])
+})
+
 test('a transaction that takes an open turn does not inherit its length', () => {
   const leader = new Leader()
   leader.lose('slow', prepare('k', 'k'), leader.ticket(1, 0, { isReturning: false, workMs: 1_000 }))
