@@ -154,7 +154,8 @@ function resultOf<Result>(call: string, oldText: string, value: Result): Result 
   }
   if (value === undefined || !/^\s*\{/.test(oldText)) return value
   const { toJSON } = Object(value)
-  if (isJsonObject(typeof toJSON === 'function' ? toJSON.call(value) : value)) return value
+  const json: unknown = typeof toJSON === 'function' ? toJSON.call(value) : value
+  if (isJsonObject(json) && !JSON.isRawJSON(json)) return value
   throw invalidArgument(
     `the function of ${call} must return the whole record, which is an object`,
     'return { ...old, field: value }; to store something else, use put',

@@ -82,10 +82,14 @@ async function mergedForm(search: InputSearch, old: Found, form: unknown): Promi
 /** Throws if these parts of the record have a field that the schema drops, or a value that it replaces. */
 async function requireNothingLost({ stored, base, search }: Found, parts: readonly Path[]): Promise<void> {
   let probes = HIDDEN_FIELDS_MAX
+  /** The answer of `isConsumed` is the same for all elements of an array. */
+  const shortened = new Set<unknown>()
   for (const part of parts)
     for (const path of unseen(part.reduce(own, stored), part.reduce(own, base), part)) {
       const [value, seen] = [stored, base].map((record) => path.reduce(own, record))
-      const isUnknown = seen === undefined && !isConsumed(stored, search.output, path)
+      const parent = path.slice(0, -1).reduce(own, stored)
+      const isUnknown = seen === undefined && !shortened.has(parent) && !isConsumed(stored, search.output, path)
+      if (seen === undefined && Array.isArray(parent)) shortened.add(parent)
       const mayBeReplaced = !isUnknown && value !== null && !isRespelt(value, seen)
       if (mayBeReplaced && probes-- === 0)
         throw invalidArgument(
@@ -105,7 +109,8 @@ function isConsumed(stored: unknown, { tree }: Output, path: Path): boolean {
   const parent = path.slice(0, -1).reduce(childOf, tree)
   const siblings = path.slice(0, -1).reduce(own, stored)
   if (!Array.isArray(siblings)) return Object.hasOwn(Object(parent), path.at(-1) ?? '')
-  return Array.isArray(parent) && new Set(siblings.filter(Boolean).map(sortedJson)).size <= parent.length
+  const normal = (each: unknown): unknown => (typeof each === 'string' ? each.trim().toLowerCase() : each)
+  return Array.isArray(parent) && new Set(siblings.map(normal).filter(Boolean).map(sortedJson)).size <= parent.length
 }
 
 /** Whether a scalar differs from its reading only in type, case, white space or the form of a time. */

@@ -35,11 +35,11 @@ export class Reservation {
   readonly access: Access
   /** Undefined for a lock wait. */
   readonly turn: (Contender & Omit<TurnWait, keyof Wait>) | undefined
-  /** Undefined once it is granted. */
+  /** Undefined once it is granted or away. */
   wait: Wait | undefined
   /** The start of its transaction or drain, on the wall clock. */
   rank: number
-  /** The end of its wait or, once it is granted, of its life. */
+  /** The end of its wait or, once it is granted or away, of its life. */
   untilMs: number
   /** The locks that blocked it when it last looked. */
   locks: LockConflict[] = []
@@ -135,7 +135,8 @@ export class ReservationList {
     reservation.isOver = true
     let left = 2
     for (const each of this.all) {
-      if (typeof each.blocker !== 'object' || each.isOver || !excludes(each.access, reservation.access)) continue
+      if (typeof each.blocker !== 'object' || each.isOver || each.isAway || !excludes(each.access, reservation.access))
+        continue
       each.blocker = 'none'
       if (--left === 0) return
     }

@@ -151,7 +151,7 @@ export class Reservations {
     const own = this.#turnOf(replica, this.#contenderOf(call, ticket), undefined)
     if (own === undefined || own.isOpen) return
     this.#end(replica, own)
-    this.#queues.get(replica)?.lapse(own)
+    if (!own.isAway) this.#queues.get(replica)?.lapse(own)
     this.#options.wake(replica)
   }
 
@@ -267,7 +267,8 @@ export class Reservations {
 
   /** Keeps a granted reservation for a write. The limit matters only if the write fails before it is applied. */
   #use(reservation: Reservation, call: Call): void {
-    if (reservation.wait !== undefined) return
+    reservation.isOver ||= reservation.isAway
+    if (reservation.wait !== undefined || reservation.isAway) return
     reservation.untilMs = Math.max(reservation.untilMs, this.#clock.nowMs() + STUCK_MS)
     this.#used.set(call, reservation)
   }

@@ -113,7 +113,9 @@ collectionTest('an element keeps a value that the schema replaces, and can lose 
 collectionTest('a replaced scalar follows its element, and converted ones are no obstacle', async ({ db }) => {
   const state = z.enum(['open', 'done']).catch('open')
   const line = z.object({ at: z.coerce.date(), isOn: z.coerce.boolean(), state })
-  const tags = z.array(z.string()).transform((all) => all.filter(Boolean))
+  const tags = z
+    .array(z.string())
+    .transform((all) => [...new Set(all.map((tag) => tag.trim().toLowerCase()))].filter(Boolean))
   const users = new Collection(db, 'users', {
     schema: z.object({ states: z.array(state), lines: z.array(line), tags }),
   })
@@ -122,7 +124,7 @@ collectionTest('a replaced scalar follows its element, and converted ones are no
     isOn: i ? true : 1,
     state: 'open',
   }))
-  const record = { states: ['archived', 'done', 'open'], lines, tags: ['a', ''] }
+  const record = { states: ['archived', 'done', 'open'], lines, tags: ['A', 'a', ' '] }
   const reverse = (old: Json) => ({ ...old, lines: old.lines.toReversed() })
   await db.json().put('users/id/1', { ...record, lines: [...lines, { ...lines[1], at: 0, state: 'archived' }] })
   await assert.rejects(users.update('1', reverse), /lines\.202\.state/)
@@ -252,7 +254,7 @@ collectionTest('an update of a renamed field keeps the fields that the schema do
 collectionTest('an update must leave an object an object', async ({ db }) => {
   const users = new Collection<Json>(db, 'users')
   await users.put('1', { status: 'open' })
-  for (const result of ['paid', 1, null, [], new Date(0)])
+  for (const result of ['paid', 1, null, [], new Date(0), JSON.rawJSON('1')])
     await assert.rejects(
       users.update('1', () => result),
       { ...INVALID, message: /whole record/ },

@@ -234,20 +234,45 @@ test('a turn that is granted late ends by the deadline of its transaction', () =
   assert.deepEqual([admitsAfter(9_900), admitsAfter(200)], [false, true])
 })
 
-test('a turn whose wait has timed out keeps its place for a moment', () => {
+/** The holder's turn lapses at 1,120 ms. The waits of two turns behind it have timed out, and two more are waiting. */
+function withTurnsAway(): Leader {
   const leader = new Leader()
   leader.lose('holder', commit('k', 'k'), leader.ticket(1, 0, { workMs: 550 }))
-  const call = leader.write(commit('k', 'k'), {}, 2_000)
-  const wait = { call, access: leader.reservations.accessOf(call), resume() {} }
-  const turn = { takesLocks: false, isOptional: false, isLost: () => true }
-  leader.reservations.waitForTurn(leader.replica, { ...wait, ...turn }, leader.ticket(2))
-  leader.clock.advance(1)
-  leader.lose('younger', commit('k', 'k'), leader.ticket(3))
+  for (const id of [2, 3]) {
+    const call = leader.write(commit('k', 'k'), {}, 2_000)
+    const wait = { call, access: leader.reservations.accessOf(call), resume() {} }
+    const turn = { takesLocks: false, isOptional: false, isLost: () => true }
+    leader.reservations.waitForTurn(leader.replica, { ...wait, ...turn }, leader.ticket(id, 0, { workMs: 2_000 }))
+    leader.clock.advance(1)
+  }
+  for (const id of [4, 5]) leader.lose(`t${id}`, commit('k', 'k'), leader.ticket(id))
   leader.clock.advance(1_050)
-  leader.win(commit('k', 'k'), leader.ticket(1, 1_053))
-  assert.deepEqual([leader.replies.length, leader.resumed], [1, ['holder']])
+  assert.equal(leader.replies.length, 2)
+  return leader
+}
+
+test('a turn whose wait has timed out keeps its place for a moment', () => {
+  const leader = withTurnsAway()
+  leader.win(commit('k', 'k'), leader.ticket(1, 1_055))
+  assert.deepEqual(leader.resumed, ['holder'])
   leader.clock.advance(500)
-  assert.deepEqual(leader.resumed, ['holder', 'younger'])
+  assert.deepEqual(leader.resumed, ['holder', 't4'])
+})
+
+test('a turn that is away neither causes a lapse, nor takes its benefit, nor grows into a full turn', () => {
+  const lapsed = withTurnsAway()
+  lapsed.reservations.release(lapsed.replica, lapsed.write(commit('k', 'k')), lapsed.ticket(2))
+  lapsed.clock.advance(20)
+  assert.deepEqual(lapsed.resumed, ['holder'])
+  lapsed.clock.advance(100)
+  assert.deepEqual(lapsed.resumed, ['holder', 't4', 't5'])
+  const leader = withTurnsAway()
+  leader.win(commit('k', 'k'), leader.ticket(1, 1_055))
+  const call = leader.write(commit('k', 'k'), { ticket: leader.ticket(2, 1_054) })
+  assert.equal(leader.reservations.admits(leader.replica, call), true)
+  leader.reservations.applied(leader.replica, call, 'conflict')
+  leader.clock.advance(500)
+  assert.deepEqual(leader.resumed, ['holder', 't4'])
 })
 
 test('a transaction that takes an open turn does not inherit its length', () => {
