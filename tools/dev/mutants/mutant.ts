@@ -291,6 +291,9 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/router/increment.test.ts',
   ],
   collections: [
+    'test/recipes/collection/deploys.test.ts',
+    'test/recipes/collection/index-options.test.ts',
+    'test/recipes/collection/bulk.test.ts',
     'test/recipes/collection/writes.test.ts',
     'test/recipes/collection/maintenance.test.ts',
     'test/recipes/collection/queries.test.ts',
