@@ -342,12 +342,12 @@ for (const [problem, email] of [
   )
 
 collectionTest('a write that an index cannot take never lets a running build finish', async ({ db, spawn }) => {
-  const old = new Collection<Json>(db, 'users')
   const process = spawn()
   const newer = new Collection(process.db, 'users', { indexes: EMAIL })
   let isAccepted = false
   const write = async () => {
-    isAccepted = await old.put('0', { email: [] }).then(
+    // With an outdated definition, the write would skip its predicted attempt.
+    isAccepted = await new Collection(db, 'users').put('0', { email: [] }).then(
       () => true,
       () => false,
     )
