@@ -8,7 +8,7 @@ export const systemClock: Clock = {
   nowMs: () => performance.now(),
   wallMs: () => Date.now(),
   after(delayMs: number, run: () => void): Timer {
-    const timeout = setTimeout(run, delayMs)
+    const timeout = setTimeout(run, Math.max(0, delayMs))
     timeout.unref()
     return { cancel: () => clearTimeout(timeout) }
   },
@@ -20,7 +20,7 @@ export const systemClock: Clock = {
 /** Timers that keep the process alive, for delays that a caller awaits. */
 export const awaitedTimers: Pick<Clock, 'after'> = {
   after(delayMs: number, run: () => void): Timer {
-    const timeout = setTimeout(run, delayMs)
+    const timeout = setTimeout(run, Math.max(0, delayMs))
     return { cancel: () => clearTimeout(timeout) }
   },
 }

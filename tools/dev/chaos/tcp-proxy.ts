@@ -236,7 +236,7 @@ class Pipe {
       this.#to.write(first.bytes)
     }
     const next = this.#held[0]
-    if (next !== undefined) this.#timer = setTimeout(() => this.pump(), next.dueMs - nowMs)
+    if (next !== undefined) this.#timer = setTimeout(() => this.pump(), Math.max(0, next.dueMs - nowMs))
     if (this.#heldBytes > HELD_BYTES_MAX || this.#to.writableNeedDrain) this.#from.pause()
     else this.#from.resume()
   }

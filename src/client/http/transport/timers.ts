@@ -8,7 +8,7 @@ export const webTimers: Timers = {
   nowMs: () => performance.now(),
   after(delayMs, run) {
     // biome-ignore lint/style/noRestrictedGlobals: this is the clock adapter for web-standard runtimes.
-    const timer = setTimeout(run, delayMs)
+    const timer = setTimeout(run, Math.max(0, delayMs))
     return { cancel: () => clearTimeout(timer) }
   },
 }
@@ -16,7 +16,7 @@ export const webTimers: Timers = {
 /** A timer that does not keep a Node process alive. Browsers return a number, which has no `unref`. */
 export function inBackground(delayMs: number, run: () => void): Timer {
   // biome-ignore lint/style/noRestrictedGlobals: this is a clock adapter for web-standard runtimes.
-  const timeout = setTimeout(run, delayMs)
+  const timeout = setTimeout(run, Math.max(0, delayMs))
   timeout.unref?.()
   return { cancel: () => clearTimeout(timeout) }
 }

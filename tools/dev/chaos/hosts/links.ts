@@ -85,7 +85,7 @@ export class Links {
     const drain = (): void => {
       clearTimeout(timer)
       while (queue[0] !== undefined && queue[0].dueMs <= performance.now()) to.write(queue.shift()?.bytes ?? '')
-      if (queue[0] !== undefined) timer = setTimeout(drain, queue[0].dueMs - performance.now())
+      if (queue[0] !== undefined) timer = setTimeout(drain, Math.max(0, queue[0].dueMs - performance.now()))
     }
     from.on('error', () => {}).on('close', () => to.destroy())
     from.on('data', (chunk: Buffer) => {
