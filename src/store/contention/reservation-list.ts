@@ -52,6 +52,8 @@ export class Reservation {
   isOvertaken = false
   isStuck = false
   isOpen = false
+  /** A command has been proposed under it. */
+  isUsed = false
   /** Its wait has timed out, and it keeps its place until its router asks again. */
   isAway = false
   isOver = false
@@ -130,13 +132,17 @@ export class ReservationList {
     return reservation.blocker === 'none'
   }
 
-  /** Ends a granted turn that was not used, and lets the two oldest turns behind it go. */
+  /**
+   * Ends a granted turn that was not used, and lets the two oldest turns behind it go. An open turn lets only its like go
+   * together: it often lapses although its caller is still running, and one of two reruns would be wasted.
+   */
   lapse(reservation: Reservation): void {
     reservation.isOver = true
     let left = 2
     for (const each of this.all) {
       if (typeof each.blocker !== 'object' || each.isOver || each.isAway || !excludes(each.access, reservation.access))
         continue
+      if (reservation.isOpen && each.turn?.isReturning === true) continue
       each.blocker = 'none'
       if (--left === 0) return
     }

@@ -113,6 +113,33 @@ for (const [runMs, timeout] of [
         assert.ok(runs <= 400, `${runs} runs`)
       }))
 
+for (const [how, gapMs, untilMs] of [
+  ['a burst of single writes', 100, 2_400],
+  ['single writes that defeat half of their turns', 400, Number.POSITIVE_INFINITY],
+] as const)
+  test(`slow cross-shard transactions keep taking turns beside ${how}`, () =>
+    withShards(1, ['m'], async (cluster) => {
+      let [runs, left] = [0, 100]
+      const draw = async (tx: Tx): Promise<void> => {
+        runs++
+        const [last = 0] = await tx.json<number>().getMany(['number', 'z'])
+        await sleep(200)
+        for (const key of ['number', `a/${last}`]) tx.put(key, String(last + 1))
+      }
+      const caller = async (_: unknown, i: number): Promise<void> => {
+        const db = newClient(cluster, i + 1, false)
+        while (left-- > 0) await db.transact(draw, { timeout: 60_000 })
+      }
+      const startedMs = performance.now()
+      const overwrite = async (): Promise<void> => {
+        await sleep(gapMs)
+        if (performance.now() - startedMs < untilMs) await cluster.client.put('z', '0')
+      }
+      await beside(1, overwrite, async () => void (await Promise.all(Array.from({ length: 30 }, caller))))
+      assert.equal(await cluster.client.json().get('number'), 100)
+      assert.ok(runs <= (Number.isFinite(untilMs) ? 300 : 500), `${runs} runs`)
+    }))
+
 test('callers that give up after a conflict do not wait for each other in turn', () =>
   withShards(3, [], async ({ client: db }) => {
     await db.put('seats', '3')
