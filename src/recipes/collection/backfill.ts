@@ -21,7 +21,7 @@ import type { Duplicate, InvalidRecord, Progress } from './types.ts'
 import { type Read, readKeys } from './writes.ts'
 
 /** The length of each list of findings, and of the ids of one duplicate. */
-const LISTED_MAX = 100
+export const LISTED_MAX = 100
 const IDS_SHOWN_MAX = 10
 /** A check remembers this many unique values without an entry, to find duplicates among them. */
 const UNWRITTEN_MAX = 100_000
@@ -318,7 +318,7 @@ export async function buildIndex(
       options,
     )
     if (!isBuilding) return undefined
-    if (!pass.isComplete(index)) return buildFailed(layout.name, index, pass)
+    if (!pass.isComplete(index)) return indexFailed(layout.name, index, 'was not built', pass)
     if (isAtEnd) break
     for (let previous = -1; previous !== start.revision;) {
       previous = start.revision
@@ -331,7 +331,12 @@ export async function buildIndex(
   return undefined
 }
 
-function buildFailed(collection: string, { name }: Index, { duplicates, invalid }: RecordPass): FlotillaError {
+export function indexFailed(
+  collection: string,
+  { name }: Index,
+  verdict: string,
+  { duplicates, invalid }: Pick<RecordPass, 'duplicates' | 'invalid'>,
+): FlotillaError {
   const isDuplicate = duplicates.length > 0
   const ids = isDuplicate ? duplicates.flatMap((each) => each.ids) : invalid.map(({ id }) => id)
   const shown = JSON.stringify(ids.slice(0, IDS_SHOWN_MAX)) + (ids.length > IDS_SHOWN_MAX ? ' and more' : '')
@@ -339,7 +344,7 @@ function buildFailed(collection: string, { name }: Index, { duplicates, invalid 
   return new FlotillaError({
     code: 'PRECONDITION_FAILED',
     reason: isDuplicate ? 'unique-violation' : 'invalid-record',
-    message: `the index ${name} of the collection ${collection} was not built: the records ${shown} ${problem}`,
+    message: `the index ${name} of the collection ${collection} ${verdict}: the records ${shown} ${problem}`,
     hint: `correct them with migrate(), update or del and call build() again, or call dropIndex('${name}')`,
     outcome: 'none',
     retryable: false,

@@ -274,10 +274,11 @@ export class Collection<Value = unknown, const Indexes extends AnyIndexes = Inde
   /**
    * Builds the declared indexes that are not ready, beside any writers. It resumes after an interruption, and several
    * processes can call it at once. Rejects with PRECONDITION_FAILED if records are duplicates, cannot be indexed, or are not
-   * stored as the schema reads them; `details.ids` lists them, and the collection remains usable.
+   * stored as the schema reads them; `details.ids` lists them, and the collection remains usable. It reads the records of a ready
+   * index once more when the schema has begun to normalise one of its fields.
    */
   async build(options: MaintenanceOptions = {}): Promise<void> {
-    await build(this.#catalog, this.#records.newJudge(), checkMaintenance('build', options))
+    await build(this.#catalog, this.#records, checkMaintenance('build', options))
   }
 
   /** Compares the records with the stored indexes and the schema. It changes nothing, and can run beside writers. */

@@ -4,6 +4,7 @@
  * | Key below `NAME/`                  | Value                                                        |
  * |------------------------------------|--------------------------------------------------------------|
  * | `_ix/build/INDEX/GENERATION`       | The progress of a build; see `backfill.ts`                   |
+ * | The same with `/verified`          | What a schema changes in its fields; see `schema-changes.ts` |
  * | `_ix/definition`                   | The indexes; see `definition.ts`                             |
  * | `_ix/e/INDEX/GENERATION/FIELDS`    | The id of the record that holds a value of a unique index    |
  * | `_ix/e/INDEX/GENERATION/FIELDSID`  | The id, for any other index                                  |
@@ -103,6 +104,10 @@ export class Layout {
 
   progressOf({ name, generation }: Index): string {
     return `${this.builds}${name}/${generation}`
+  }
+
+  verifiedOf(index: Index): string {
+    return `${this.progressOf(index)}/verified`
   }
 
   /** The keys of a record's entries. `record` is parsed JSON, or undefined if there is none. */

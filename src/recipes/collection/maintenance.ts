@@ -6,7 +6,8 @@ import { type Batch, meanBytes, readRecords, retrying, walk } from './batches.ts
 import { type Catalog, checkIndexName, currentOf, type Definition } from './definition.ts'
 import { ENTRY_GRACE_SECONDS, entryTtl, type Index } from './layout.ts'
 import { parseRecord } from './record-json.ts'
-import type { Judge } from './records.ts'
+import type { Judge, Records } from './records.ts'
+import { verifyIndex } from './schema-changes.ts'
 import type { CheckResult, MaintenanceOptions, Progress } from './types.ts'
 import { entryChanges, readKeys, writeAlone } from './writes.ts'
 
@@ -15,21 +16,31 @@ const EXPIRING_SECONDS = ENTRY_GRACE_SECONDS + LIMITS.requestTimeoutMsMax / 1000
 
 export async function build(
   catalog: Catalog,
-  judge: Judge | undefined,
+  records: Pick<Records<unknown, unknown>, 'newJudge' | 'reread'>,
   { onProgress, ...options }: MaintenanceOptions,
 ): Promise<void> {
   const since = await retrying(catalog, options, (request) => catalog.register(request, true))
-  const unbuilt = since.definition.indexes.filter(({ name, ready }) => !ready && catalog.declarationOf(name))
-  if (unbuilt.length === 0) return
-  const report = await reporter(catalog, catalog.layout.records, onProgress, options)
+  const declared = since.definition.indexes.filter(({ name }) => catalog.declarationOf(name))
+  const unbuilt = declared.filter(({ ready }) => !ready)
+  const judge = records.newJudge()
+  let counted: ReturnType<typeof reporter> | undefined
+  const report = (): ReturnType<typeof reporter> => {
+    counted ??= reporter(catalog, catalog.layout.records, onProgress, options)
+    return counted
+  }
   let failure: Error | undefined
   // An index that cannot be built does not hold up the others.
-  for (const index of unbuilt) {
-    await deleteOldEntries(catalog, index.name, options)
-    const error = await buildIndex(catalog, index, since, judge, report, options)
+  for (const index of declared) {
+    let error: Error | undefined
+    if (!index.ready) {
+      await deleteOldEntries(catalog, index.name, options)
+      error = await buildIndex(catalog, index, since, judge, await report(), options)
+    }
+    if (judge !== undefined) error ??= await verifyIndex(catalog, index, since, records.reread, report, options)
     failure ??= error
   }
   if (failure !== undefined) throw failure
+  if (unbuilt.length === 0) return
   const current = (await retrying(catalog, options, (request) => catalog.load(request()))).definition
   const dropped = unbuilt.find((index) => currentOf(current, index) === undefined)
   if (dropped !== undefined)

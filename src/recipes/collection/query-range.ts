@@ -6,6 +6,7 @@ import { encodeField } from './layout.ts'
 
 const CHECKSUM_CHARS = 7
 const SHOWN_CHARS_MAX = 50
+const ENCODED_DATE = /^(s\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3})Z!$/i
 
 export interface Query {
   readonly index?: string | undefined
@@ -72,7 +73,9 @@ function toRange(
 ): Range {
   if (typeof reverse !== 'boolean') throw invalidArgument('reverse must be true or false')
   const identity = JSON.stringify([bytesToLatin1(scope.namespace), layout.name, order, fixed, from, to, reverse])
-  const range = { fixed, from, to, reverse, identity }
+  // Without its zone, a time also sorts before those of its millisecond that have further digits.
+  const [start, end] = [from, to].map((bound) => (order.length > 0 ? bound?.replace(ENCODED_DATE, '$1') : bound))
+  const range = { fixed, from: start, to: end, reverse, identity }
   return { ...range, after: cursor === undefined || cursor === null ? undefined : positionOf(cursor, range) }
 }
 

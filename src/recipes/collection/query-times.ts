@@ -6,24 +6,26 @@ import { isDate } from '../../base/index.ts'
 import { invalidArgument } from '../../client/index.ts'
 import type { Declaration } from './definition.ts'
 import type { Query } from './query-range.ts'
-import { fieldOf, isJsonObject, mapFields } from './record-json.ts'
+import { fieldOf, isJsonObject, type JsonObject, mapFields, own } from './record-json.ts'
+import { NonJson, Output } from './schema-output.ts'
 
 /** The value of a field in one record. */
 export interface Sample {
   readonly stored: unknown
-  /** Whether readers get a `Date`. */
+  /** Whether readers get a `Date`, or the date of a library. */
   readonly isDate: boolean
 }
 
 const DAY = /^\d{4}-\d\d-\d\d$/
 const ZONED = /^\d{4}-\d\d-\d\d[T ][\d:.]+(Z|[+-]\d\d(:?\d\d)?)$|^\w{3},? .{1,30} GMT/
 const UTC = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?(Z|\+00(?::?00)?)$/
+const JSON_DATE = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/
+const MILLISECONDS = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3,}(Z|\+00:00)$/
 /** As a bound, a time without a zone is a prefix of the stored text. */
 const LOCAL = /^\d{4}-\d\d-\d\d[T ][\d:.]+$/
 /** The text of a later year starts with a plus sign, which would sort first. */
 const LAST_MS = Date.UTC(10_000, 0) - 1
 const AFTER_ALL_TIMES = '9999-13'
-const JSON_DATE = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/
 /** As milliseconds, these are in the years 1973 and 5138. */
 const TIMESTAMP_MIN = 1e11
 const TIMESTAMP_MAX = 1e14
@@ -42,12 +44,17 @@ function isTime(value: unknown): value is Date | number | string {
 /** Returns undefined if the record lacks the field. */
 export function sampleOf(field: string, record: unknown, read: unknown): Sample | undefined {
   const [stored, seen] = [record, read].map((each) => [fieldOf(each, field)].flat().find((value) => value !== null))
-  return stored === undefined ? undefined : { stored, isDate: isDate(seen) }
+  return stored === undefined ? undefined : { stored, isDate: isTimeObject(seen) }
+}
+
+function isTimeObject(value: unknown): boolean {
+  const { tree } = new Output(value)
+  return tree instanceof NonJson && JSON_DATE.test(String(tree.json))
 }
 
 /** Converts the times of a query. Throws if one has no equivalent. */
 export function withStoredTimes(
-  { fields }: Declaration,
+  { fields, unique }: Declaration,
   samples: readonly (Sample | undefined)[],
   query: Query,
 ): Query {
@@ -86,5 +93,14 @@ export function withStoredTimes(
   const fixed = isJsonObject(where)
     ? mapFields(Object.keys(where), (field) => convert(field, where[field], false))
     : where
-  return { ...query, where: fixed, from: convert(next, from, true), to: convert(next, to, true) }
+  const converted = { ...query, where: fixed, from: convert(next, from, true), to: convert(next, to, true) }
+  const [last = '', sample] = [fields.at(-1), samples[fields.length - 1]]
+  const time = own(where, last)
+  const isExact = next === undefined && (from ?? to ?? query.startsWith) === undefined && isTime(time)
+  const text =
+    isExact && !unique && sample?.isDate && MILLISECONDS.test(String(sample.stored)) && new Date(time).toJSON()
+  if (!text) return converted
+  // The stored times may have further digits (`time-digits.ts`).
+  const { [last]: _, ...others } = fixed as JsonObject
+  return { ...converted, where: others, startsWith: text.slice(0, -1) }
 }

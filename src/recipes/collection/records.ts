@@ -5,7 +5,7 @@ import { FlotillaError } from '../../protocol/error-api/index.ts'
 import type { Index, Layout } from './layout.ts'
 import { sortedJson, withStoredNumbers } from './merge.ts'
 import { isJsonObject, parseRecord, recordText } from './record-json.ts'
-import { indexedForm, otherDefault, storedForm, toFound } from './schema-forms.ts'
+import { indexedForm, otherDefault, storedForm, toFound, unmatchableTime } from './schema-forms.ts'
 import type { InvalidRecord } from './types.ts'
 import type { Write } from './writes.ts'
 
@@ -13,6 +13,9 @@ export type Decode<Value> = (id: string, bytes: Uint8Array, json?: unknown) => V
 
 /** Returns what the schema finds wrong with a record, which is valid JSON. */
 export type Judge = (id: string, bytes: Uint8Array, indexes: readonly Index[]) => Promise<InvalidRecord[]>
+
+/** Returns a record as an update would store it, and the problem if that changes its entries. */
+export type Reread = (stored: unknown, index: Index) => Promise<{ readonly form: unknown; readonly problem?: string }>
 
 const JSON_CODEC = jsonCodec(undefined)
 
@@ -110,7 +113,8 @@ export class Records<Value, Input> {
       const stored = parseRecord(bytes)
       const invalid: InvalidRecord[] = []
       for (const index of indexes) {
-        let message = await this.#misread(id, stored, output, index).catch(messageOf)
+        let message = (await this.#reread(stored, output, index)).problem
+        message ??= unmatchableTime(stored, output, index)
         if (message === undefined && !compared.has(index.name)) {
           message = await otherDefault(this.#codec, stored, index)
           if (message === undefined) compared.add(index.name)
@@ -121,14 +125,28 @@ export class Records<Value, Input> {
     }
   }
 
-  async #misread(id: string, stored: unknown, output: Value, index: Index): Promise<string | undefined> {
-    const form = await indexedForm(this.#codec, stored, output, [index])
-    if (form === stored) return undefined
-    const [before, after] = [stored, form].map((record) =>
-      JSON.stringify(this.#layout.keysOf(index, id, record).sort()),
-    )
-    if (before === after) return undefined
-    return `the schema reads ${index.fields.join(' or ')} differently from how it is stored; migrate() stores it as it reads`
+  /** A record that the schema rejects is indexed as it is stored, and has no problem here. */
+  readonly reread: Reread = async (stored, index) => {
+    let output: Value
+    try {
+      output = await this.#codec.decode(utf8Encode(JSON.stringify(stored) ?? ''), 'a record')
+    } catch {
+      return { form: stored }
+    }
+    return await this.#reread(stored, output, index, { from: output })
+  }
+
+  async #reread(stored: unknown, output: Value, index: Index, updated?: { readonly from: Value }): ReturnType<Reread> {
+    let form: unknown
+    try {
+      form = await indexedForm(this.#codec, stored, output, [index], updated)
+    } catch (error) {
+      return { form: stored, problem: messageOf(error) }
+    }
+    const keysOf = (record: unknown): string => JSON.stringify(this.#layout.keysOf(index, '', record).sort())
+    if (form === stored || keysOf(form) === keysOf(stored)) return { form }
+    const problem = `the schema reads ${index.fields.join(' or ')} differently from how it is stored; migrate() stores it as it reads`
+    return { form, problem }
   }
 
   #unreadable(id: string, error: unknown): unknown {

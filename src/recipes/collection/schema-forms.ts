@@ -18,6 +18,7 @@ import { merged, sortedJson, unseen } from './merge.ts'
 import { fieldOf, own } from './record-json.ts'
 import { type Decoder, InputSearch } from './schema-inputs.ts'
 import { childOf, isObject, isSame, jsonOf, NonJson, Output, type Path, typeOf } from './schema-output.ts'
+import { hasUnseenDigits, indexedJson, withTimeDigits } from './time-digits.ts'
 
 /** Each costs one validation. */
 const HIDDEN_FIELDS_MAX = 200
@@ -50,9 +51,9 @@ export async function storedForm(
   const form = await indexable(search, input, indexes, 'put')
   if (old === undefined) return JSON.stringify(form)
   const candidate = await mergedForm(search, old, form)
-  if (candidate !== undefined) return JSON.stringify(await indexable(search, candidate, indexes, 'update'))
-  await requireNothingLost(old, [[]])
-  return JSON.stringify(form)
+  if (candidate === undefined) await requireNothingLost(old, [[]])
+  const kept = withTimeDigits(old.stored, old.search.output.tree, candidate ?? form, search.output.tree)
+  return JSON.stringify(await indexable(search, kept, indexes, 'update'))
 }
 
 /** Returns undefined if no merge has the result that the caller wants. */
@@ -155,6 +156,20 @@ export async function indexedForm(
   return await indexable(search, form, indexes, migrated === undefined ? 'normalise' : 'update', before)
 }
 
+/**
+ * Describes a time that no query could match, because its reader lacks some digits. The last field of an index that is not
+ * unique may have them, because a query matches it by prefix.
+ */
+export function unmatchableTime(stored: unknown, value: unknown, { fields, unique }: Index): string | undefined {
+  const field = (unique ? fields : fields.slice(0, -1)).find((each) =>
+    hasUnseenDigits(fieldOf(stored, each), () => each.split('.').reduce(childOf, new Output(value).tree)),
+  )
+  return (
+    field &&
+    `${field} has more digits than a Date, so a query cannot match it; read it as a string, or cut them with a function of migrate`
+  )
+}
+
 /** Describes a default of the index that the schema contradicts, as far as this record can show it. */
 export async function otherDefault(
   codec: Decoder,
@@ -196,7 +211,7 @@ function misreadFields({ tree }: Output, record: unknown, indexes: readonly Inde
     if (stored !== undefined && sample instanceof NonJson && !sample.isFaithful) return false
     // The reader of a long number has seen it rounded.
     if (typeof stored === 'number' && Math.abs(stored) > Number.MAX_SAFE_INTEGER) return false
-    return !isSame(stored, jsonOf(seen) ?? seen ?? undefined)
+    return !isSame(stored, indexedJson(stored, seen) ?? seen ?? undefined)
   })
 }
 
@@ -222,12 +237,13 @@ async function indexable(
     const path = field.split('.')
     const stored = fieldOf(form, field) ?? undefined
     const seen = path.reduce(childOf, output.tree)
-    const wanted = jsonOf(seen) ?? seen ?? undefined
+    const json = indexedJson(stored, seen)
+    const wanted = json ?? seen ?? undefined
     const isUnchanged = call === 'update' && stored !== undefined && isSame(path.reduce(childOf, before.tree), seen)
     if (isUnchanged && (await isReplaced(search, form, path, wanted))) continue
     // A field that the schema does not know must stay, although the record would read the same without it.
     if (call !== 'put' && seen === undefined && (output.isOpaque || isInputOnly(output, path, stored))) continue
-    const candidate = withField(form, path, jsonOf(seen))
+    const candidate = withField(form, path, json)
     const isSet = wanted === undefined ? !output.isOpaque : isSame(fieldOf(candidate, field), wanted)
     if (isSet && (await search.readsBack(candidate))) form = candidate
     else if (!isInputOnly(output, path, stored))
@@ -262,7 +278,7 @@ function isInputOnly({ tree, isOpaque }: Output, path: readonly string[], stored
 }
 
 /** Returns a copy. A path through anything but objects, or arrays by position, changes nothing. */
-function withField(record: unknown, [name, ...rest]: Path, value: unknown): unknown {
+export function withField(record: unknown, [name, ...rest]: Path, value: unknown): unknown {
   if (name === undefined) return value
   if (typeof name === 'number' && Array.isArray(record)) return record.with(name, withField(record[name], rest, value))
   if (record !== undefined && !isObject(record)) return record

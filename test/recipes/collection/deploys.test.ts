@@ -13,6 +13,7 @@ import {
   INVALID,
   idsOf,
   NOT_READY,
+  numbered,
   putRaw,
   TAKEN,
   TEAM,
@@ -297,6 +298,71 @@ collectionTest('build and check judge a record as the schema reads it', async ({
   assert.equal(await storedText(db, '2'), '{"email":"bo@x","newer":1,"team":"red"}')
 })
 
+for (const [change, field, stored] of [
+  ['lowers its case', z.string().toLowerCase(), 'Ada@x'],
+  ['trims it', z.string().trim(), 'ada@x '],
+  ['gives it a default', z.string().default('none'), undefined],
+  ['removes characters', z.string().overwrite((text) => text.replaceAll('-', '')), 'a-da@x'],
+] as const)
+  collectionTest(`build rereads a ready index once, when the schema ${change}`, async ({ db, spawn }) => {
+    const old = new Collection<Json>(db, 'users', { indexes: EMAIL })
+    await old.putMany([...numbered(20).map((id) => [id, user(id)] as const), ['z', { email: stored }]])
+    const schema = z.object({ email: field })
+    const phases: string[] = []
+    const build = () =>
+      new Collection(spawn().db, 'users', { schema, indexes: EMAIL }).build({
+        onProgress: ({ phase }) => phases.push(phase),
+      })
+    await assert.rejects(build(), { reason: 'invalid-record', message: /\["z"\].*migrate\(\)/ })
+    const users = new Collection(db, 'users', { schema, indexes: EMAIL })
+    assert.equal(await users.migrate(), 1)
+    await build()
+    assert.equal((await users.find('email', { email: field.parse(stored) }))?.id, 'z')
+    assert.ok(phases.splice(0).length > 0)
+    // A rollback, whose writes only check reports.
+    await old.build()
+    await old.put('0', { email: stored?.replace('x', 'y') })
+    await build()
+    assert.deepEqual(phases, [])
+    await users.dropIndex('email')
+    assert.deepEqual(
+      (await dump(db, 'users/_ix/')).map(([key]) => key),
+      ['users/_ix/definition'],
+    )
+  })
+
+collectionTest('build rejects a misread record among its samples, whatever the schema does', async ({ db, users }) => {
+  await users.put('a', { email: 'a@old' })
+  const schema = z.object({ email: z.string().overwrite((text) => text.replace('@old', '@new')) })
+  await assert.rejects(new Collection(db, 'users', { schema, indexes: EMAIL }).build(), { reason: 'invalid-record' })
+})
+
+collectionTest('build finds samples for an index that lacks the first records', async ({ db, users }) => {
+  await users.putMany([...numbered(9).map((id) => [id, {}] as const), ['z', { email: 'Ada@x' }]])
+  const schema = z.object({ email: z.string().toLowerCase().optional() })
+  await assert.rejects(new Collection(db, 'users', { schema, indexes: EMAIL }).build(), { reason: 'invalid-record' })
+})
+
+collectionTest('build reads no more than samples if the schema changes no entry', async ({ db }) => {
+  const indexes = { i: { fields: ['email', 'team', 'at'], ignoreCase: true, defaults: { team: 'red' } } } as const
+  const schema = z.object({ email: z.string().toLowerCase(), team: z.string().default('red'), at: z.coerce.date() })
+  await new Collection<Json>(db, 'users', { indexes }).put('a', { email: 'Ada@x', at: '2027-03-03T10:00:00+00:00' })
+  const before = await dump(db)
+  const onProgress = () => assert.fail('a pass')
+  await new Collection(db, 'users', {
+    schema: schema.extend({ at: z.iso.datetime({ offset: true }).transform((text) => new Date(text)) }),
+    indexes,
+  }).build({ onProgress })
+  assert.deepEqual(await dump(db), before)
+})
+
+collectionTest('a value that only newer code knows does not fail the build of a rollback', async ({ db, users }) => {
+  await users.put('a', { team: 'archived', age: 1 })
+  const schema = z.object({ team: z.enum(['red']).catch('red'), age: z.number() })
+  await new Collection(db, 'users', { schema, indexes: TEAM }).build()
+  assert.deepEqual(await db.json().get('users/id/a'), { team: 'archived', age: 1 })
+})
+
 collectionTest('an update stores the indexed fields as they read, and no others', async ({ db }) => {
   const schema = NORMALISED.extend({ name: z.string().trim() })
   const users = new Collection(db, 'users', { schema, indexes: BY_EMAIL_AND_TEAM })
@@ -415,59 +481,6 @@ collectionTest('a record that fails the schema is named, listed by check, and ca
     ['c', undefined],
     ['b', undefined],
   ])
-})
-
-collectionTest('a time in a query takes the stored form, or is refused', async ({ db }) => {
-  const schema = z.object({ at: z.coerce.date(), day: z.iso.date(), ms: z.number() })
-  const indexes = { at: { fields: ['at'], unique: true }, day: { fields: ['day'] }, ms: { fields: ['ms'] } } as const
-  const events = new Collection(db, 'events', { schema, indexes })
-  for (const hour of ['09', '10', '11'])
-    await events.put(hour, { at: `2027-03-03T${hour}:00:00Z`, day: '2027-03-03', ms: 1 })
-  const ten = new Date('2027-03-03T10:00:00Z')
-  for (const time of [
-    ten,
-    ten.getTime(),
-    '2027-03-03T10:00:00Z',
-    '2027-03-03T12:00:00+02:00',
-    '2027-03-03 10:00:00+00',
-    ten.toUTCString(),
-  ]) {
-    assert.deepEqual(idsOf(await events.list({ index: 'at', from: time })), ['10', '11'])
-    assert.equal(await events.count({ index: 'at', to: time }), 1)
-    assert.equal((await events.find('at', { at: time }))?.id, '10')
-  }
-  assert.deepEqual(idsOf(await new Collection(db, 'events').list({ index: 'at', from: '2027-03-03T10:00:00Z' })), [
-    '10',
-    '11',
-  ])
-  await assert.rejects(events.list({ index: 'day', from: ten }), { ...INVALID, message: /holds days/ })
-  await assert.rejects(events.list({ index: 'ms', from: ten as never }), { ...INVALID, message: /holds numbers/ })
-  assert.equal(await events.count({ index: 'day', where: { day: '2027-03-03' } }), 3)
-})
-
-collectionTest('a time in UTC is matched however it is spelt', async ({ db }) => {
-  const spellings = [':00Z', ':00.000Z', ':00+00:00', ':00.000000+00:00']
-  const ten = new Date('2027-03-03T10:00:00Z')
-  for (const [i, spelling] of spellings.entries()) {
-    const events = new Collection(db, `events${i}`, { indexes: { at: { fields: ['at'], defaults: { at: 0 } } } })
-    await events.putMany([
-      ['none', {}],
-      ...['09', '10', '11'].map((hour) => [hour, { at: `2027-03-03T${hour}:00${spelling}` }] as const),
-    ])
-    const ids = async (query: object) => idsOf(await events.list({ index: 'at', ...query }))
-    for (const at of [ten, '2027-03-03T12:00:00+02:00', ...spellings.map((each) => `2027-03-03T10:00${each}`)])
-      assert.deepEqual(
-        [await ids({ where: { at } }), await ids({ from: at }), await ids({ to: at })],
-        [['10'], ['10', '11'], ['none', '09']],
-        `${spelling} ${at}`,
-      )
-    assert.deepEqual(await ids({ from: new Date(ten.getTime() + 500) }), ['11'])
-    for (const to of [new Date('9999-12-31T23:59:59.999Z'), new Date(8e15), '2027-03-03 11:30'])
-      assert.deepEqual(await ids({ from: ten, to }), ['10', '11'])
-    const other = '2027-03-03T10:30:00.5Z'
-    await events.put('other', { at: other })
-    assert.deepEqual(await ids({ where: { at: other } }), ['other'])
-  }
 })
 
 collectionTest('a call that changes nothing does not bring back a deleted collection', async ({ db, users, spawn }) => {

@@ -1,0 +1,127 @@
+/**
+ * Notices when a schema has begun to normalise a field of a ready index, so that queries would miss older records.
+ *
+ * A schema is an arbitrary function, and reading every record at each start would cost too much. `build` therefore passes
+ * variants of a few records through the schema, and notes which kinds of variant it changes. If one of those kinds is new
+ * for the index, it reads all records, and rejects unless they are stored as they read. The kinds that have passed are
+ * stored with the index. That list only grows, so neither a rollback nor a service with another schema repeats the pass.
+ *
+ * A value that the schema replaces outright, as `catch` does, is no finding: newer code may have written it.
+ */
+import type { RequestOptions } from '../../client/index.ts'
+import { FlotillaError } from '../../protocol/error-api/index.ts'
+import { indexFailed, LISTED_MAX } from './backfill.ts'
+import { type Batch, retrying, walk } from './batches.ts'
+import type { Catalog, Version } from './definition.ts'
+import type { Index } from './layout.ts'
+import { fieldOf, parseRecord } from './record-json.ts'
+import type { Reread } from './records.ts'
+import { withField } from './schema-forms.ts'
+import type { InvalidRecord, Progress } from './types.ts'
+
+const SAMPLES = 3
+const TIME = /^\d{4}-\d\d-\d\d[T ]/
+
+/** Returns the error to report, if some records are not stored as the schema now reads them. */
+export async function verifyIndex(
+  catalog: Catalog,
+  index: Index,
+  since: Version,
+  reread: Reread,
+  reporter: () => Promise<(progress: Omit<Progress, 'total'>) => void>,
+  options: RequestOptions,
+): Promise<FlotillaError | undefined> {
+  const { client, layout } = catalog
+  const kinds = await normalisations(
+    await retrying(catalog, options, (request) => samplesOf(catalog, index, request)),
+    index,
+    reread,
+  )
+  if (kinds.size === 0) return undefined
+  const key = layout.verifiedOf(index)
+  const stored = parseRecord(await retrying(catalog, options, (request) => client.get(key, request())))
+  const verified = new Set<unknown>(Array.isArray(stored) ? stored : [])
+  if (kinds.isSubsetOf(verified)) return undefined
+  const invalid: InvalidRecord[] = []
+  const report = await reporter()
+  let done = 0
+  const step = async ({ items }: Batch): Promise<'done' | 'stop'> => {
+    for (const item of items) {
+      const { problem } = await reread(parseRecord(item.value), index)
+      if (problem !== undefined) invalid.push({ index: index.name, id: layout.shownIdOf(item.key), message: problem })
+      if (invalid.length === LISTED_MAX) return 'stop'
+    }
+    done += items.length
+    report({ phase: 'records', index: index.name, done })
+    return 'done'
+  }
+  await walk(catalog, { since, range: layout.allRecords, step }, options)
+  if (invalid.length > 0)
+    return indexFailed(layout.name, index, 'does not match the schema', { duplicates: [], invalid })
+  try {
+    await client.put(key, JSON.stringify([...verified.union(kinds)]), options)
+  } catch (error) {
+    // The list only saves the next pass. A reader may have no right to write it, or the disk no room.
+    if (!(error instanceof FlotillaError) || options.signal?.aborted) throw error
+  }
+  return undefined
+}
+
+/** The first records, and the first ones of the index if that has none of them. */
+async function samplesOf({ client, layout }: Catalog, index: Index, request: () => RequestOptions): Promise<unknown[]> {
+  const first = (range: { readonly prefix: string }) =>
+    Array.fromAsync(client.scan({ ...request(), ...range, limit: SAMPLES }))
+  const records = (await first(layout.allRecords)).map(({ value }) => parseRecord(value))
+  if (records.length < SAMPLES || records.some((record) => layout.keysOf(index, '', record).length > 0)) return records
+  const ids = (await first({ prefix: layout.prefixOf(index) })).flatMap(({ value }) => layout.idIn(value) ?? [])
+  return [
+    ...records,
+    ...(
+      await client.getMany(
+        ids.map((id) => layout.records + id),
+        request(),
+      )
+    ).map(parseRecord),
+  ]
+}
+
+/** The kinds of change that the schema makes, each as `KIND FIELD`. */
+async function normalisations(samples: readonly unknown[], index: Index, reread: Reread): Promise<Set<string>> {
+  const found = new Set<string>()
+  for (const field of index.fields) {
+    const only = { ...index, fields: [field] }
+    const kinds = new Set<string>()
+    let isMisread = false
+    for (const sample of samples) {
+      const { form, problem } = await reread(sample, only)
+      const value = fieldOf(form, field)
+      isMisread ||= problem !== undefined && !TIME.test(String(value))
+      for (const [kind, variant] of variantsOf(value))
+        if (!kinds.has(kind) && (await reread(withField(form, field.split('.'), variant), only)).problem !== undefined)
+          kinds.add(kind)
+    }
+    if (isMisread && kinds.size === 0) kinds.add('other')
+    for (const kind of kinds) found.add(`${kind} ${field}`)
+  }
+  return found
+}
+
+/** A time has no variants, because a query adapts to its stored form. */
+function variantsOf(value: unknown): [kind: string, variant: unknown][] {
+  const variants: [string, unknown][] = [
+    ['missing', undefined],
+    ['null', null],
+  ]
+  if (Array.isArray(value))
+    for (const [kind, element] of variantsOf(value[0]).slice(variants.length)) variants.push([kind, [element]])
+  else if (typeof value === 'number') variants.push(['fraction', value + 0.123456789])
+  else if (typeof value === 'string' && !TIME.test(value))
+    variants.push(
+      ['case', value.toUpperCase()],
+      ['case', value.toLowerCase()],
+      ['case', `Aa${value}`],
+      ['space', ` ${value} `],
+      ['characters', `+(e\u0301 \u00e9)-.${value}/`],
+    )
+  return variants
+}
