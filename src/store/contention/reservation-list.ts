@@ -12,6 +12,7 @@ export interface Contender {
   readonly id: number | undefined
   readonly isReturning: boolean
   readonly rank: number
+  readonly startedMs: number
   readonly deadlineMs: number
   readonly turnMs: number
 }
@@ -49,6 +50,12 @@ export class Reservation {
   hasMetReaders = false
   /** Whether a turn waits for older ones that write what it reads, because an earlier turn was not enough. */
   yieldsToWriters = false
+  /** When a plain transaction next looks for a rerun to follow. */
+  followsAtMs = 0
+  /** The length of its open turn, without the margin. */
+  openMs = 0
+  /** How long a granted turn has waited. */
+  waitedMs = 0
   isOvertaken = false
   isStuck = false
   isOpen = false
@@ -123,6 +130,14 @@ export class ReservationList {
     return found
   }
 
+  /** Returns a turn in the way that has been granted to a transaction which will run again. */
+  holderOf(access: Access): Reservation | undefined {
+    return this.all.find(
+      (each) =>
+        each.wait === undefined && each.turn?.isReturning === true && !each.isAway && each.blocks(access, false),
+    )
+  }
+
   /** Whether no older reservation is in the way. A lock wait only needs its keys to be unlocked. */
   isNext(reservation: Reservation): boolean {
     const { turn, blocker, access, rank, yieldsToWriters } = reservation
@@ -133,8 +148,8 @@ export class ReservationList {
   }
 
   /**
-   * Ends a granted turn that was not used, and lets the two oldest turns behind it go. An open turn lets only its like go
-   * together: it often lapses although its caller is still running, and one of two reruns would be wasted.
+   * Ends a granted turn that was not used, and lets the two oldest turns behind it go. That of a plain caller lets only
+   * its like go together: it often lapses although the queue is alive, and one of two reruns would be wasted.
    */
   lapse(reservation: Reservation): void {
     reservation.isOver = true
@@ -142,7 +157,7 @@ export class ReservationList {
     for (const each of this.all) {
       if (typeof each.blocker !== 'object' || each.isOver || each.isAway || !excludes(each.access, reservation.access))
         continue
-      if (reservation.isOpen && each.turn?.isReturning === true) continue
+      if (reservation.turn?.isReturning === false && each.turn?.isReturning === true) continue
       each.blocker = 'none'
       if (--left === 0) return
     }

@@ -18,7 +18,8 @@
  *   not retry cost only logarithmic time. A turn that was used and lost must not, or each loser would make two more.
  *
  * A caller that cannot identify its next attempt, such as a plain `txn`, gets an *open* turn. It is short, and goes to
- * the first such transaction that is not much further from its deadline.
+ * the first such transaction that is not much further from its deadline. Such a caller cannot wait for a long queue, and
+ * must not go ahead of a running turn, which would starve slow transactions. It follows that turn, so both kinds alternate.
  *
  * Invariants:
  *
@@ -55,11 +56,11 @@ const GAP_FACTOR = 7
 const GAP_MS_MAX = 500
 /** A lock that has blocked a request for half of this time is resolved, and one that outlasts it is stuck. */
 const STUCK_MS = 1_000
-/** Added to the length of every turn. It is the whole length of an open one. */
+/** Added to the length of every turn. It is the whole length of most open ones. */
 const TURN_MARGIN_MS = 20
-/** The longest wait of a transaction without a ticket, whose caller may not intend to retry. */
+/** A transaction without a ticket waits no longer, except for a rerun, because its caller may not intend to retry. */
 const PLAIN_WAIT_MS = 100
-/** Exceeds the waits at a leader, so that callers who start an equal timeout with each attempt share open turns. */
+/** Lets callers who start an equal timeout with each attempt share open turns. */
 const DEADLINE_SLACK_MS = 500
 const CLOCK_STEP_MS = 2_000
 /** Below the first wait of a router's request, which is a second. */
@@ -140,6 +141,7 @@ export class Reservations {
     const turnMs = Math.max(contender.turnMs, earlierMs)
     const reservation = new Reservation(wait, { ...contender, rank, turnMs, takesLocks, isOptional, isLost }, untilMs)
     reservation.hasMetReaders = own?.hasMetReaders === true
+    reservation.followsAtMs = contender.startedMs + PLAIN_WAIT_MS
     // The age counts too, because a wait that has timed out may leave no turn behind.
     reservation.yieldsToWriters = own !== undefined || (ticket?.ageMs ?? 0) >= YIELD_AGE_MS
     this.#add(replica, reservation)
@@ -181,6 +183,7 @@ export class Reservations {
     const contender = this.#contenderOf(call, ticket)
     const own = this.#turnOf(replica, contender, access)
     const isOverdue = step === undefined ? nowMs >= lastOptionalWaitMs(call, ticket) : request.isOverdue === true
+    if (ticket === undefined && nowMs < lastWaitMs(call) && queue.holderOf(access)) return false
     if (!isOverdue && queue.blockerOf(access, step === 'prepare', own?.rank ?? contender.rank)) return false
     if (own !== undefined) this.#use(own, call)
     return true
@@ -206,6 +209,8 @@ export class Reservations {
     for (const reservation of queue.all) {
       const { wait, turn } = reservation
       if (reservation.isOver) continue
+      if (wait !== undefined && turn?.isReturning === false && nowMs >= reservation.followsAtMs)
+        followHolder(queue, reservation, wait.call, nowMs)
       if (wait !== undefined && queue.isNext(reservation) && this.#isUnlocked(replica, reservation, wait)) {
         this.#grant(reservation, wait)
         actions.push(wait.resume)
@@ -258,6 +263,7 @@ export class Reservations {
     if (turn !== undefined) {
       reservation.isOpen = !turn.isReturning && (turn.id === undefined || turn.isLost())
       reservation.untilMs = turnEndMs(reservation, turn, this.#clock.nowMs())
+      reservation.waitedMs = this.#clock.nowMs() - turn.startedMs
     } else if (reservation.isOvertaken && call.request.kind === 'write') {
       // Prepares that are already queued would take the keys before the write is proposed.
       reservation.rank = Math.min(reservation.rank, this.#clock.wallMs())
@@ -281,20 +287,23 @@ export class Reservations {
     if (own !== undefined || isReturning || access === undefined) return own
     return all.find(
       (each) =>
-        each.isOpen && deadlineMs <= (each.turn?.deadlineMs ?? 0) + DEADLINE_SLACK_MS && each.blocks(access, false),
+        each.isOpen &&
+        deadlineMs <= (each.turn?.deadlineMs ?? 0) + each.waitedMs + DEADLINE_SLACK_MS &&
+        each.blocks(access, false),
     )
   }
 
   /** Corrects a wrong clock only in coarse steps, so that all leaders give all runs of a transaction the same rank. */
   #contenderOf({ arrivedMs, deadlineMs }: Call, ticket: AnyTicket | undefined): Contender {
     const arrivedWallMs = this.#clock.wallMs() - (this.#clock.nowMs() - arrivedMs)
-    if (ticket === undefined) return { id: undefined, isReturning: false, rank: arrivedWallMs, deadlineMs, turnMs: 0 }
+    if (ticket === undefined)
+      return { id: undefined, isReturning: false, rank: arrivedWallMs, startedMs: arrivedMs, deadlineMs, turnMs: 0 }
     const { id, isReturning, startedMs, ageMs, remainingMs, workMs } = ticket
     const errorMs = arrivedWallMs - ageMs - startedMs
     // The fraction breaks ties.
     const rank = startedMs + CLOCK_STEP_MS * Math.round(errorMs / CLOCK_STEP_MS) + (id ?? 0) / 2 ** 32
     const turnMs = Math.min(2 * workMs, LIMITS.requestTimeoutMsMax)
-    return { id, isReturning, rank, deadlineMs: arrivedMs + remainingMs, turnMs }
+    return { id, isReturning, rank, startedMs: arrivedMs - ageMs, deadlineMs: arrivedMs + remainingMs, turnMs }
   }
 
   #isUnlocked(replica: Replica, reservation: Reservation, { call }: Wait): boolean {
@@ -365,6 +374,17 @@ export class Reservations {
   }
 }
 
+/** Moves a plain loser right behind the rerun that holds its keys, if there is one, and gives it as much time. */
+function followHolder(queue: ReservationList, reservation: Reservation, call: Call, nowMs: number): void {
+  reservation.followsAtMs = nowMs + PLAIN_WAIT_MS
+  const holder = queue.holderOf(reservation.access)
+  if (holder === undefined || reservation.turn?.isLost() !== true) return
+  reservation.rank = Math.min(reservation.rank, holder.rank + RANK_STEP_MS)
+  reservation.blocker = holder
+  reservation.openMs = (holder.turn?.turnMs ?? 0) / 2
+  reservation.untilMs = Math.max(reservation.untilMs, Math.min(reservation.followsAtMs, lastWaitMs(call)))
+}
+
 /** Otherwise, a younger turn would be granted during the retry, and its run would be wasted. */
 function keepPlace(reservation: Reservation, untilMs: number): void {
   reservation.isOver = false
@@ -373,8 +393,8 @@ function keepPlace(reservation: Reservation, untilMs: number): void {
   reservation.untilMs = untilMs
 }
 
-function turnEndMs({ isOpen }: Reservation, { turnMs, deadlineMs }: Contender, nowMs: number): number {
-  return TURN_MARGIN_MS + (isOpen ? nowMs : Math.min(nowMs + turnMs, Math.max(nowMs, deadlineMs)))
+function turnEndMs({ isOpen, openMs }: Reservation, { turnMs, deadlineMs }: Contender, nowMs: number): number {
+  return TURN_MARGIN_MS + (isOpen ? nowMs + openMs : Math.min(nowMs + turnMs, Math.max(nowMs, deadlineMs)))
 }
 
 function lastWaitMs({ arrivedMs, deadlineMs }: Call): number {

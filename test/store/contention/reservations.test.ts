@@ -305,7 +305,14 @@ test('an open turn goes to a caller without a ticket that is not much further fr
 
 test('a transaction waits for half of its timeout, or for 100 ms without a ticket', () => {
   const leader = new Leader()
-  leader.lose('holder', commit('k', 'k'), leader.ticket(1, 0, { workMs: 4_000 }))
+  const call = leader.write(commit('k', 'k'))
+  const holder = { call, access: leader.reservations.accessOf(call), resume: () => leader.resumed.push('holder') }
+  leader.reservations.waitForTurn(
+    leader.replica,
+    { ...holder, takesLocks: false, isOptional: true, isLost: () => false },
+    leader.ticket(1, 0, { isReturning: false, workMs: 4_000 }),
+  )
+  leader.clock.advance(1)
   leader.lose('ticketed', commit('k', 'k'), leader.ticket(2), 1_000)
   leader.lose('plain', commit('k', 'k'))
   const late = leader.write(commit('k', 'k'))
@@ -319,6 +326,27 @@ test('a transaction waits for half of its timeout, or for 100 ms without a ticke
     [2, true],
     [3, true],
   ])
+})
+
+test('a transaction without a ticket follows the rerun that is under way, for at most half of its timeout', () => {
+  const leader = new Leader()
+  const [first, second] = [leader.ticket(1, 10, { workMs: 400 }), leader.ticket(2, 5)]
+  leader.lose('first', commit('k', 'k'), first)
+  leader.lose('second', commit('k', 'k'), second)
+  leader.lose('plain', commit('k', 'k'))
+  leader.lose('hurried', commit('k', 'k'), undefined, 400)
+  const late = [10_000, 400].map((timeoutMs) => leader.write(commit('k', 'k'), {}, timeoutMs))
+  leader.clock.advance(400)
+  assert.deepEqual(
+    late.map((call) => leader.reservations.admits(leader.replica, call)),
+    [false, true],
+  )
+  assert.deepEqual(leader.resumed.splice(0), ['first', 'hurried'])
+  leader.win(commit('k', 'k'), first)
+  leader.clock.advance(300)
+  assert.deepEqual(leader.resumed.splice(0), ['plain'])
+  leader.win(commit('k', 'k'))
+  assert.deepEqual(leader.resumed, ['second'])
 })
 
 test('each waiting call gets one response when the leader goes, or when its transaction asks again', () => {

@@ -334,6 +334,37 @@ for (const keys of [['n'], ['n', 'a']])
       assert.ok(attempts < 3 * 200, `${attempts} attempts`)
     }))
 
+for (const keys of [['n'], ['n', 'a']])
+  for (const [runMs, thinkMs] of [
+    [20, 0],
+    [200, 50],
+  ] as const)
+    test(`compare-and-set loops on ${keys} alternate with transactions of ${runMs} ms`, () =>
+      withShards(1, ['m'], async (cluster) => {
+        let [runs, left, swaps] = [0, 60, 0]
+        const run = async (tx: Tx): Promise<void> => {
+          runs++
+          await tx.get('n')
+          await sleep(runMs)
+          for (const key of keys) tx.put(key, '')
+        }
+        const caller = async (_: unknown, i: number): Promise<void> => {
+          const db = newClient(cluster, i + 1, false)
+          while (left-- > 0) await db.transact(run, { timeout: 60_000 })
+        }
+        const db = newClient(cluster, 100, false)
+        const swap = async (): Promise<void> => {
+          const revision = (await db.getEntry('n'))?.revision ?? 0
+          await sleep(thinkMs)
+          const then = keys.map((key) => ({ op: 'put', key, value: '' }) as const)
+          if (!(await db.txn({ if: [{ key: 'n', revision }], then })).succeeded) return
+          if (runs > 30 && left > 0) swaps++
+          await sleep(2.5 * runMs)
+        }
+        await beside(4, swap, async () => void (await Promise.all(Array.from({ length: 30 }, caller))))
+        assert.ok(runs <= 240 && swaps >= 5, `${runs} runs, ${swaps} swaps`)
+      }))
+
 test('snapshots that a stalled store has outwaited all succeed, and leave no view', () =>
   withShards(1, ['m'], async (cluster) => {
     await cluster.client.put('a', '1')
