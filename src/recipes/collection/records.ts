@@ -5,7 +5,7 @@ import { FlotillaError } from '../../protocol/error-api/index.ts'
 import type { Index, Layout } from './layout.ts'
 import { sortedJson, withStoredNumbers } from './merge.ts'
 import { isJsonObject, parseRecord, recordText } from './record-json.ts'
-import { indexedForm, otherDefault, storedForm, toFound, unmatchableTime } from './schema-forms.ts'
+import { indexedForm, otherDefault, storedForm, toFound } from './schema-forms.ts'
 import type { InvalidRecord } from './types.ts'
 import type { Write } from './writes.ts'
 
@@ -114,7 +114,6 @@ export class Records<Value, Input> {
       const invalid: InvalidRecord[] = []
       for (const index of indexes) {
         let message = (await this.#reread(stored, output, index)).problem
-        message ??= unmatchableTime(stored, output, index)
         if (message === undefined && !compared.has(index.name)) {
           message = await otherDefault(this.#codec, stored, index)
           if (message === undefined) compared.add(index.name)

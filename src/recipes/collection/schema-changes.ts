@@ -4,9 +4,10 @@
  * A schema is an arbitrary function, and reading every record at each start would cost too much. `build` therefore passes
  * variants of a few records through the schema, and notes which kinds of variant it changes. If one of those kinds is new
  * for the index, it reads all records, and rejects unless they are stored as they read. The kinds that have passed are
- * stored with the index. That list only grows, so neither a rollback nor a service with another schema repeats the pass.
+ * stored with the index. That list only grows, so neither a rollback nor a service with another schema repeats a pass.
  *
- * A value that the schema replaces outright, as `catch` does, is no finding: newer code may have written it.
+ * A value that the schema replaces outright, as `catch` does, is no finding: newer code may have written it. Nor is the
+ * spelling of a time, to which a query adapts. `check` reports both.
  */
 import type { RequestOptions } from '../../client/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
@@ -20,7 +21,6 @@ import { withField } from './schema-forms.ts'
 import type { InvalidRecord, Progress } from './types.ts'
 
 const SAMPLES = 3
-const TIME = /^\d{4}-\d\d-\d\d[T ]/
 
 /** Returns the error to report, if some records are not stored as the schema now reads them. */
 export async function verifyIndex(
@@ -45,10 +45,17 @@ export async function verifyIndex(
   const invalid: InvalidRecord[] = []
   const report = await reporter()
   let done = 0
+  const isMisread = async (record: unknown, fields: readonly string[]): Promise<boolean> => {
+    for (const field of fields)
+      if (!isTime(fieldOf(record, field)) && (await reread(record, { ...index, fields: [field] })).problem) return true
+    return false
+  }
   const step = async ({ items }: Batch): Promise<'done' | 'stop'> => {
     for (const item of items) {
-      const { problem } = await reread(parseRecord(item.value), index)
-      if (problem !== undefined) invalid.push({ index: index.name, id: layout.shownIdOf(item.key), message: problem })
+      const record = parseRecord(item.value)
+      const { problem } = await reread(record, index)
+      if (problem !== undefined && (await isMisread(record, index.fields)))
+        invalid.push({ index: index.name, id: layout.shownIdOf(item.key), message: problem })
       if (invalid.length === LISTED_MAX) return 'stop'
     }
     done += items.length
@@ -95,7 +102,7 @@ async function normalisations(samples: readonly unknown[], index: Index, reread:
     for (const sample of samples) {
       const { form, problem } = await reread(sample, only)
       const value = fieldOf(form, field)
-      isMisread ||= problem !== undefined && !TIME.test(String(value))
+      isMisread ||= problem !== undefined && !isTime(value)
       for (const [kind, variant] of variantsOf(value))
         if (!kinds.has(kind) && (await reread(withField(form, field.split('.'), variant), only)).problem !== undefined)
           kinds.add(kind)
@@ -106,16 +113,17 @@ async function normalisations(samples: readonly unknown[], index: Index, reread:
   return found
 }
 
-/** A time has no variants, because a query adapts to its stored form. */
+function isTime(value: unknown): boolean {
+  const [first] = [value].flat()
+  return typeof first === 'string' && /^\d{4}-\d\d-\d\d([T ]|$)/.test(first)
+}
+
 function variantsOf(value: unknown): [kind: string, variant: unknown][] {
-  const variants: [string, unknown][] = [
-    ['missing', undefined],
-    ['null', null],
-  ]
+  const variants: [string, unknown][] = [['missing', undefined]]
   if (Array.isArray(value))
     for (const [kind, element] of variantsOf(value[0]).slice(variants.length)) variants.push([kind, [element]])
   else if (typeof value === 'number') variants.push(['fraction', value + 0.123456789])
-  else if (typeof value === 'string' && !TIME.test(value))
+  else if (typeof value === 'string' && !isTime(value))
     variants.push(
       ['case', value.toUpperCase()],
       ['case', value.toLowerCase()],

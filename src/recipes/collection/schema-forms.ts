@@ -18,12 +18,15 @@ import { merged, sortedJson, unseen } from './merge.ts'
 import { fieldOf, own } from './record-json.ts'
 import { type Decoder, InputSearch } from './schema-inputs.ts'
 import { childOf, isObject, isSame, jsonOf, NonJson, Output, type Path, typeOf } from './schema-output.ts'
-import { hasUnseenDigits, indexedJson, withTimeDigits } from './time-digits.ts'
+import { indexedJson, withTimeDigits } from './time-digits.ts'
 
 /** Each costs one validation. */
 const HIDDEN_FIELDS_MAX = 200
 /** No schema accepts this as a scalar. */
 const NONSENSE = { '': null }
+
+/** `normalise` is `migrate` without a function, by which `build` and `check` also judge. */
+type Call = 'put' | 'update' | 'normalise'
 
 /** The record that an update found. */
 export interface Found {
@@ -148,26 +151,13 @@ export async function indexedForm(
   migrated?: { readonly from: unknown },
 ): Promise<unknown> {
   const search = new InputSearch(codec, stored, value, 'store')
-  if (misreadFields(search.output, stored, indexes).length === 0) return stored
+  const call = migrated === undefined ? 'normalise' : 'update'
+  if (misreadFields(search.output, stored, indexes, call).length === 0) return stored
   // A record that lacks a generated default never reads back.
   const input = (await search.readsBack(stored)) ? undefined : await search.find()
   const form = input === undefined ? stored : merged(stored, input, input, true).result
   const before = migrated?.from === undefined ? search.output : new Output(migrated.from)
-  return await indexable(search, form, indexes, migrated === undefined ? 'normalise' : 'update', before)
-}
-
-/**
- * Describes a time that no query could match, because its reader lacks some digits. The last field of an index that is not
- * unique may have them, because a query matches it by prefix.
- */
-export function unmatchableTime(stored: unknown, value: unknown, { fields, unique }: Index): string | undefined {
-  const field = (unique ? fields : fields.slice(0, -1)).find((each) =>
-    hasUnseenDigits(fieldOf(stored, each), () => each.split('.').reduce(childOf, new Output(value).tree)),
-  )
-  return (
-    field &&
-    `${field} has more digits than a Date, so a query cannot match it; read it as a string, or cut them with a function of migrate`
-  )
+  return await indexable(search, form, indexes, call, before)
 }
 
 /** Describes a default of the index that the schema contradicts, as far as this record can show it. */
@@ -200,7 +190,7 @@ export async function toFound(codec: Decoder, stored: unknown, value: unknown): 
 }
 
 /** The indexed fields that are stored differently from how readers see them. */
-function misreadFields({ tree }: Output, record: unknown, indexes: readonly Index[]): string[] {
+function misreadFields({ tree }: Output, record: unknown, indexes: readonly Index[], call: Call): string[] {
   return [...new Set(indexes.flatMap(({ fields }) => fields))].filter((field) => {
     const stored = fieldOf(record, field) ?? undefined
     const seen = field.split('.').reduce(childOf, tree)
@@ -211,8 +201,14 @@ function misreadFields({ tree }: Output, record: unknown, indexes: readonly Inde
     if (stored !== undefined && sample instanceof NonJson && !sample.isFaithful) return false
     // The reader of a long number has seen it rounded.
     if (typeof stored === 'number' && Math.abs(stored) > Number.MAX_SAFE_INTEGER) return false
-    return !isSame(stored, indexedJson(stored, seen) ?? seen ?? undefined)
+    return !isSame(stored, indexedValue(field, stored, seen, indexes, call) ?? seen ?? undefined)
   })
+}
+
+/** A query can ignore the further digits of a time only in the last field of an index that is not unique. */
+function indexedValue(field: string, stored: unknown, seen: unknown, indexes: readonly Index[], call: Call): unknown {
+  const isExact = ({ fields, unique }: Index): boolean => fields.includes(field) && (unique || fields.at(-1) !== field)
+  return call === 'normalise' && indexes.some(isExact) ? jsonOf(seen) : indexedJson(stored, seen)
 }
 
 /** Stands for all elements, if the value is an array. */
@@ -228,16 +224,16 @@ async function indexable(
   search: InputSearch,
   input: unknown,
   indexes: readonly Index[],
-  call: 'put' | 'update' | 'normalise',
+  call: Call,
   before = search.output,
 ): Promise<unknown> {
   const { output } = search
   let form = input
-  for (const field of misreadFields(output, input, indexes)) {
+  for (const field of misreadFields(output, input, indexes, call)) {
     const path = field.split('.')
     const stored = fieldOf(form, field) ?? undefined
     const seen = path.reduce(childOf, output.tree)
-    const json = indexedJson(stored, seen)
+    const json = indexedValue(field, stored, seen, indexes, call)
     const wanted = json ?? seen ?? undefined
     const isUnchanged = call === 'update' && stored !== undefined && isSame(path.reduce(childOf, before.tree), seen)
     if (isUnchanged && (await isReplaced(search, form, path, wanted))) continue

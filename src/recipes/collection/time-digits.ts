@@ -5,7 +5,7 @@
  */
 import { invalidArgument } from '../../client/index.ts'
 import { isJsonObject, mapFields } from './record-json.ts'
-import { childOf, jsonOf, NonJson } from './schema-output.ts'
+import { childOf, isSame, jsonOf, NonJson } from './schema-output.ts'
 
 const FINE_TIME = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d\.\d{3}(\d+)/
 
@@ -16,42 +16,56 @@ function unseenDigits(stored: unknown, seen: unknown): string | undefined {
   return digits !== undefined && new Date(stored).toJSON() === seen.json ? digits : undefined
 }
 
-/** Whether a stored field, or one of its elements, is such a time. */
-export function hasUnseenDigits(stored: unknown, read: () => unknown): boolean {
-  const isFine = (time: unknown, i: number): boolean =>
-    typeof time === 'string' && FINE_TIME.test(time) && unseenDigits(time, [read()].flat()[i]) !== undefined
-  return [stored].flat().some(isFine)
-}
-
 /** The JSON of an indexed field as readers see it, with the digits of the stored times. */
 export function indexedJson(stored: unknown, seen: unknown): unknown {
-  if (Array.isArray(stored) && Array.isArray(seen)) return seen.map((element, i) => indexedJson(stored[i], element))
+  if (Array.isArray(stored) && Array.isArray(seen)) {
+    // The schema may sort the elements.
+    const left = new Set(seen.some((element) => element instanceof NonJson) ? stored : [])
+    return seen.map((element) => {
+      const origin = left.values().find((each) => new Date(each).toJSON() === jsonOf(element))
+      left.delete(origin)
+      return indexedJson(origin, element)
+    })
+  }
   const digits = unseenDigits(stored, seen)
   return digits === undefined ? jsonOf(seen) : String(jsonOf(seen)).replace('Z', `${digits}Z`)
 }
 
+/** A value that an output has as a time. */
+interface Time {
+  readonly value: unknown
+  readonly seen: NonJson
+  /** Its reading, and its path without array positions. */
+  readonly key: string
+  readonly parent: unknown
+}
+
 /**
- * Restores the stored times in the elements that an update has changed or moved, which no merge recognises. They are
- * identified by the name of their field and their reading. `before` and `after` are the outputs of the two records.
+ * Restores the stored times in the elements that an update has changed or moved, which no merge recognises. `before` and
+ * `after` are the outputs of the two records.
  */
 export function withTimeDigits(stored: unknown, before: unknown, next: unknown, after: unknown): unknown {
-  const lost = new Map<string, unknown[]>()
-  let hasDigits = false
-  mapTimes(stored, before, '', (time, seen, key) => {
-    hasDigits ||= unseenDigits(time, seen) !== undefined
+  const olds: Time[] = []
+  mapTimes(stored, before, (time) => olds.push(time))
+  if (olds.every(({ value, seen }) => unseenDigits(value, seen) === undefined)) return next
+  const lost = Map.groupBy(olds, ({ key }) => key)
+  // The merge has kept a time that has its stored spelling, or whose object is unchanged.
+  const kept = new Set<number>()
+  let position = 0
+  mapTimes(next, after, ({ value, seen, key, parent }) => {
     const times = lost.get(key) ?? []
-    lost.set(key, times)
-    times.push(time)
+    const i = times.findIndex((old) => old.value === value && (value !== seen.json || isSame(old.parent, parent)))
+    if (i >= 0) {
+      times.splice(i, 1)
+      kept.add(position)
+    }
+    position++
   })
-  if (!hasDigits) return next
-  mapTimes(next, after, '', (time, seen, key) => {
-    const times = time === seen.json ? undefined : lost.get(key)
-    if (times?.includes(time)) times.splice(times.indexOf(time), 1)
-  })
-  return mapTimes(next, after, '', (time, seen, key) => {
-    const times = (time === seen.json && lost.get(key)) || []
-    if (times.every((each) => unseenDigits(each, seen) === undefined)) return time
-    if (new Set(times).size === 1) return times[0]
+  position = 0
+  return mapTimes(next, after, ({ value, seen, key }) => {
+    const times = kept.has(position++) ? [] : (lost.get(key) ?? [])
+    if (times.every((old) => unseenDigits(old.value, seen) === undefined)) return value
+    if (times.every((old) => old.value === times[0]?.value)) return times[0]?.value
     throw invalidArgument(
       'the update changes or moves elements whose times differ by less than a millisecond, which a Date cannot tell apart',
       'change one element at a time, or read such times as strings',
@@ -59,15 +73,13 @@ export function withTimeDigits(stored: unknown, before: unknown, next: unknown, 
   })
 }
 
-/** Copies a record, with a replacement for each value that its output has as a time. */
-function mapTimes(
-  value: unknown,
-  seen: unknown,
-  field: string,
-  replace: (time: unknown, seen: NonJson, key: string) => unknown,
-): unknown {
-  if (Array.isArray(value)) return value.map((element, i) => mapTimes(element, childOf(seen, i), field, replace))
-  if (isJsonObject(value))
-    return mapFields(Object.keys(value), (name) => mapTimes(value[name], childOf(seen, name), name, replace))
-  return seen instanceof NonJson && seen.isTime ? replace(value, seen, `${seen.json} ${field}`) : value
+/** Copies a record, with a replacement for each time. */
+function mapTimes(record: unknown, tree: unknown, replace: (time: Time) => unknown): unknown {
+  const map = (value: unknown, seen: unknown, place: string, parent: unknown): unknown => {
+    if (Array.isArray(value)) return value.map((element, i) => map(element, childOf(seen, i), place, undefined))
+    if (isJsonObject(value))
+      return mapFields(Object.keys(value), (name) => map(value[name], childOf(seen, name), `${place}\0${name}`, value))
+    return seen instanceof NonJson && seen.isTime ? replace({ value, seen, key: seen.json + place, parent }) : value
+  }
+  return map(record, tree, '', undefined)
 }

@@ -350,7 +350,7 @@ collectionTest('build reads no more than samples if the schema changes no entry'
   const before = await dump(db)
   const onProgress = () => assert.fail('a pass')
   await new Collection(db, 'users', {
-    schema: schema.extend({ at: z.iso.datetime({ offset: true }).transform((text) => new Date(text)) }),
+    schema,
     indexes,
   }).build({ onProgress })
   assert.deepEqual(await dump(db), before)

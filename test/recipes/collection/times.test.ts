@@ -95,13 +95,14 @@ collectionTest('a query treats the times of one millisecond as its reader does',
   }
 })
 
-collectionTest('build reports microseconds where a query needs the exact time', async ({ db }) => {
+collectionTest('only migrate cuts the microseconds where a query needs the exact time', async ({ db }) => {
   for (const [i, index] of [{ fields: ['at'], unique: true } as const, { fields: ['at', 'n'] } as const].entries()) {
     await db.json().put(`events${i}/id/1`, { at: '2027-03-03T10:00:00.123456Z', n: 1 })
     const events = new Collection(db, `events${i}`, { schema: EVENT, indexes: { index } })
-    assert.equal(await events.migrate(), 0)
-    await assert.rejects(events.build(), { reason: 'invalid-record', message: /more digits than a Date/ })
-    await events.migrate((old) => ({ ...old, at: new Date(old.at) }))
+    await events.update('1', (old) => ({ ...old, n: 2 }))
+    assert.deepEqual(await db.json().get(`events${i}/id/1`), { at: '2027-03-03T10:00:00.123456Z', n: 2 })
+    await assert.rejects(events.build(), { reason: 'invalid-record', message: /migrate\(\)/ })
+    assert.equal(await events.migrate(), 1)
     await events.build()
     assert.equal(await events.count({ index: 'index', where: { at: new Date('2027-03-03T10:00:00.123Z') } }), 1)
   }
@@ -118,4 +119,33 @@ collectionTest('an element that is changed or moved keeps the microseconds of it
   const reverse = orders.update('1', ({ lines }) => ({ lines: lines.toReversed().map((each) => ({ ...each, n: 5 })) }))
   await assert.rejects(reverse, { ...INVALID, message: /less than a millisecond/ })
   assert.deepEqual(await db.json().get('orders/id/1'), stored)
+})
+
+collectionTest('a time without microseconds is no obstacle to a change of its neighbour', async ({ db }) => {
+  const orders = new Collection(db, 'orders', { schema: z.object({ at: EVENT.shape.at, lines: z.array(EVENT) }) })
+  const [exact, fine] = ['2027-03-03T10:00:00.123Z', '2027-03-03T10:00:00.123457Z']
+  await db.json().put('orders/id/1', { at: fine, lines: [{ at: exact }, { at: fine }] })
+  await orders.update('1', ({ lines }) => ({ at: 0, lines: lines.map((each, n) => (n ? { ...each, n } : each)) }))
+  const at = '1970-01-01T00:00:00.000Z'
+  assert.deepEqual(await db.json().get('orders/id/1'), { at, lines: [{ at: exact }, { at: fine, n: 1 }] })
+  await orders.update('1', (old) => ({ ...old, lines: old.lines.slice(0, 1) }))
+  assert.deepEqual(await db.json().get('orders/id/1'), { at, lines: [{ at: exact }] })
+})
+
+collectionTest('an indexed array of times keeps its microseconds when the schema sorts it', async ({ db }) => {
+  const schema = z.object({ at: z.array(z.coerce.date()).overwrite((all) => all.toSorted((a, b) => +a - +b)) })
+  const events = new Collection(db, 'events', { schema, indexes: { at: { fields: ['at'], multiEntry: true } } })
+  const at = ['2027-03-03T10:00:00.123456Z', '2027-03-03T11:00:00.654321Z']
+  await db.json().put('events/id/1', { at: at.toReversed() })
+  await events.update('1', (old) => old)
+  assert.deepEqual(await db.json().get('events/id/1'), { at })
+})
+
+collectionTest('the spelling of a time does not fail the build of a ready index', async ({ db }) => {
+  const schema = z.object({ team: z.string().toLowerCase(), at: z.coerce.date().default(() => new Date(0)) })
+  const events = new Collection(db, 'events', { schema, indexes: { at: { fields: ['team', 'at'] } } })
+  await events.build()
+  await new Collection(db, 'events').put('1', { team: 'red', at: '2027-03-03T10:00:00.123456+00:00' })
+  await events.build()
+  assert.equal((await events.check()).invalid.length, 1)
 })

@@ -46,8 +46,8 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
     id: 'collection: cut the microseconds of a changed element',
     area: 'collections',
     file: 'src/recipes/collection/time-digits.ts',
-    before: 'if (!hasDigits) return next',
-    after: 'if (lost.size >= 0) return next',
+    before: 'unseenDigits(value, seen) === undefined)) return next',
+    after: 'unseenDigits(value, seen) !== null)) return next',
     breaks: 'a write changes only what its caller changed',
   },
   {
