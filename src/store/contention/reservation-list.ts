@@ -59,8 +59,6 @@ export class Reservation {
   isOvertaken = false
   isStuck = false
   isOpen = false
-  /** A command has been proposed under it. */
-  isUsed = false
   /** Its wait has timed out, and it keeps its place until its router asks again. */
   isAway = false
   isOver = false

@@ -14,8 +14,8 @@
  *   lock is in its way. From its arrival, it holds back transactions that write what it has read, and prepares that
  *   write what it writes. It holds back shared locks only once it has met some, so that a reader need not wait for a whole
  *   queue of writers. It ends when its transaction succeeds in this shard, or *lapses* after twice the time that the
- *   transaction expects to need. A turn that lapses or is given up unused lets two waiting turns go, so callers that do
- *   not retry cost only logarithmic time. A turn that was used and lost must not, or each loser would make two more.
+ *   transaction expects to need. A turn that lapses or is given up lets two waiting turns go, so callers that do not
+ *   retry cost only logarithmic time.
  *
  * A caller that cannot identify its next attempt, such as a plain `txn`, gets an *open* turn. It is short, and goes to
  * the first such transaction that is not much further from its deadline. Such a caller cannot wait for a long queue, and
@@ -153,7 +153,7 @@ export class Reservations {
     const own = this.#turnOf(replica, this.#contenderOf(call, ticket), undefined)
     if (own === undefined || own.isOpen) return
     this.#end(replica, own)
-    if (!own.isAway && !own.isUsed) this.#queues.get(replica)?.lapse(own)
+    if (!own.isAway) this.#queues.get(replica)?.lapse(own)
     this.#options.wake(replica)
   }
 
@@ -276,7 +276,6 @@ export class Reservations {
     reservation.isOver ||= reservation.isAway
     if (reservation.wait !== undefined || reservation.isAway) return
     reservation.untilMs = Math.max(reservation.untilMs, this.#clock.nowMs() + STUCK_MS)
-    reservation.isUsed = true
     this.#used.set(call, reservation)
   }
 

@@ -137,7 +137,7 @@ for (const [how, gapMs, untilMs] of [
       }
       await beside(1, overwrite, async () => void (await Promise.all(Array.from({ length: 30 }, caller))))
       assert.equal(await cluster.client.json().get('number'), 100)
-      assert.ok(runs <= (Number.isFinite(untilMs) ? 300 : 500), `${runs} runs`)
+      assert.ok(runs <= (Number.isFinite(untilMs) ? 300 : 400), `${runs} runs`)
     }))
 
 test('callers that give up after a conflict do not wait for each other in turn', () =>

@@ -70,14 +70,6 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     breaks: 'losers that do not retry cost logarithmic time',
   },
   {
-    id: 'let two turns go after one that was used and lost',
-    area: 'transactions',
-    file: 'src/store/contention/reservations.ts',
-    before: 'if (!own.isAway && !own.isUsed)',
-    after: 'if (!own.isAway)',
-    breaks: 'a loser does not make further losers',
-  },
-  {
     id: 'let two reruns go after an open turn',
     area: 'transactions',
     file: 'src/store/contention/reservation-list.ts',
