@@ -75,6 +75,13 @@ export const EVENT_CATALOGUE = {
     release: 'text',
   }),
   store_failed: row('process', 'error', 'The store had a fatal error and the process is exiting.', { error: 'text' }),
+  leaders_missing: row(
+    'process',
+    'warn',
+    'Replicas on this store had no leader in two samples ten seconds apart, usually because their shards have no quorum.',
+    { replicas: 'number' },
+  ),
+  leaders_restored: row('process', 'info', 'After `leaders_missing`, every replica on this store has a leader again.'),
 
   // The Raft core.
   state_changed: row('raft', 'debug', 'The role of a replica changed.', { from: 'text', to: 'text' }),

@@ -25,6 +25,9 @@ export const MARKS: readonly EventType[] = [
   'node_started',
   'node_stopping',
   'store_failed',
+  'quorum_lost',
+  'leaders_missing',
+  'leaders_restored',
   'election_won',
   'operator_finished',
   'config_changed',
@@ -38,6 +41,8 @@ export const MARKS: readonly EventType[] = [
 
 const STEPS_MAX = 2_000
 const MARKS_MAX = 5_000
+/** A single sample may fall within an election. */
+const LEADERLESS_SAMPLES_MIN = 2
 
 const querySchema = z.object({
   fromMs: z.number().min(0),
@@ -67,6 +72,8 @@ export class HistoryRecorder {
   #timer: Timer | undefined
   #takenMs: number
   #isBroken = false
+  /** The number of consecutive samples in which a replica had no leader. */
+  #leaderlessSamples = 0
   readonly #writes = new SerialQueue()
 
   private constructor(options: HistoryRecorderOptions, figures: MetricHistory, marks: EventHistory) {
@@ -133,11 +140,20 @@ export class HistoryRecorder {
     })
   }
 
+  /** Only a leader emits `quorum_lost`, so that event is absent if the leader is among the stores that failed. */
+  #reportLeaderless(replicas: number): void {
+    const { events } = this.#options
+    if (replicas === 0 && this.#leaderlessSamples >= LEADERLESS_SAMPLES_MIN) events.emit({ type: 'leaders_restored' })
+    this.#leaderlessSamples = replicas === 0 ? 0 : this.#leaderlessSamples + 1
+    if (this.#leaderlessSamples === LEADERLESS_SAMPLES_MIN) events.emit({ type: 'leaders_missing', data: { replicas } })
+  }
+
   #take(): void {
     const { clock, read, events } = this.#options
     const nowMs = clock.nowMs()
     const figures = read(nowMs - this.#takenMs)
     this.#takenMs = nowMs
+    this.#reportLeaderless(figures.leaderless ?? 0)
     const wallMs = clock.wallMs()
     this.#writes
       .run(() => this.#figures.write(wallMs, figures))

@@ -3,7 +3,9 @@
  * `SettingsPort` provides the schema.
  */
 
+import { formatDurationMs } from '../../../base/index.ts'
 import { FlotillaError } from '../../../protocol/index.ts'
+import type { SettingDocument } from '../../documents/index.ts'
 import { decodeDocument, documentTypeOf } from '../../encoding/document.ts'
 import { invalidArgument, rejection } from '../../failures.ts'
 import { LEADER_ZONE, leaderZoneIn, leaderZoneProblem } from '../../health/labels.ts'
@@ -95,7 +97,7 @@ export function patchConfig(port: SettingsPort | undefined): Handler {
         return
       }
       try {
-        await change(exchange, settings, before, plan.changes)
+        await change(exchange, settings, before, plan)
         exchange.sendJson(200, document)
         return
       } catch (error) {
@@ -120,7 +122,7 @@ async function change(
   exchange: Exchange,
   port: SettingsPort,
   before: Kept,
-  changes: Extract<SettingsPlan, { readonly ok: true }>['changes'],
+  { changes, shown }: Extract<SettingsPlan, { readonly ok: true }>,
 ): Promise<void> {
   const by = exchange.grant?.name ?? exchange.remoteAddress
   exchange.mayHaveWritten = true
@@ -130,8 +132,10 @@ async function change(
   // The driver notifies stores, but a standalone gateway first learns of the change here.
   port.update(after.version, after.settings)
   if (after.version === before.version) return
-  const describe = (name: string, value: unknown): string =>
-    `${name}: ${shown(port, name, before.settings.get(name))} -> ${shown(port, name, value)}`
+  const describe = (name: string, value: unknown): string => {
+    const { unit } = shown[name] as SettingDocument
+    return `${name}: ${valueText(port, name, before.settings.get(name), unit)} -> ${valueText(port, name, value, unit)}`
+  }
   exchange.services.events.emit({
     type: 'config_changed',
     data: {
@@ -145,8 +149,10 @@ async function change(
 }
 
 /** Null and undefined mean that there is no cluster override. */
-function shown(port: SettingsPort, name: string, value: unknown): string {
-  return value === null || value === undefined ? 'not set' : JSON.stringify(port.display(name, value))
+function valueText(port: SettingsPort, name: string, value: unknown, unit: SettingDocument['unit']): string {
+  if (value === null || value === undefined) return 'not set'
+  if (typeof value !== 'number' || unit === undefined) return JSON.stringify(port.display(name, value))
+  return unit === 'ms' ? formatDurationMs(value) : `${value} bytes`
 }
 
 interface HistoryChange {

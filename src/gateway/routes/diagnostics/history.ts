@@ -1,6 +1,6 @@
 /**
- * `GET /admin/history`: up to two weeks of metrics for all stores, with elections, operators, restarts and setting
- * changes on the same time axis.
+ * `GET /admin/history`: up to two weeks of metrics for all stores, with elections, losses of quorum, operators,
+ * restarts and setting changes on the same time axis.
  */
 import { z } from 'zod'
 import { type CsvValue, csvText, FIGURE_NAMES, FIGURES, type FigureName } from '../../../base/index.ts'
@@ -153,15 +153,15 @@ function csvOf({ from, stepSeconds, stores }: HistoryDocument, names: readonly s
 }
 
 /**
- * Aggregates events into timeline marks by type, store and step, so that a thousand elections after a restart become
- * one mark.
+ * Aggregates the events of one store and step that differ only in their shard, so that a thousand elections after a
+ * restart become one mark.
  */
 export function marksOf(events: readonly EventView[], fromMs: number, stepMs: number): HistoryDocument['marks'] {
   const ordered = [...events].sort((left, right) => Date.parse(left.ts) - Date.parse(right.ts))
   const together = new Map<string, EventView[]>()
   for (const event of ordered) {
     const step = Math.floor((Date.parse(event.ts) - fromMs) / stepMs)
-    const name = `${step} ${event.type} ${kindOf(event)} ${event.store}`
+    const name = `${step} ${event.store} ${likenessOf(event)}`
     const others = together.get(name)
     if (others === undefined) together.set(name, [event])
     else others.push(event)
@@ -169,24 +169,36 @@ export function marksOf(events: readonly EventView[], fromMs: number, stepMs: nu
   return [...together.values()].map((group) => {
     const [first] = group as [EventView]
     const { ts, type, store } = first
-    return { ts, type, store, count: group.length, text: textOf(first, group.length) }
+    return { ts, type, store, count: group.length, text: groupText(first, group) }
   })
 }
 
-function kindOf({ data }: EventView): string {
-  return typeof data.kind === 'string' ? data.kind : ''
+/** Equal for the events that one mark may stand for. The order of setting changes matters, so each has its own. */
+function likenessOf(event: EventView): string {
+  return event.type === 'config_changed' ? `${event.type} ${String(event.data.version)}` : textOf(event, '')
 }
 
-function textOf(event: EventView, count: number): string {
-  const { type, store, group, peer, data } = event
-  const shard = group === undefined ? 'a shard' : `shard ${group}`
+function groupText(first: EventView, events: readonly EventView[]): string {
+  const shards = new Set(events.map(({ group }) => group)).size
+  const one = first.group === undefined ? 'a shard' : `shard ${first.group}`
+  const text = textOf(first, shards === 1 ? one : `${shards} shards`)
+  return events.length > shards ? `${text} (${events.length} times)` : text
+}
+
+function textOf({ type, store, group, peer, data }: EventView, shards: string): string {
   switch (type) {
     case 'election_won':
-      return count === 1 ? `${store} was elected for ${shard}` : `${store} was elected for ${count} shards`
+      return `${store} was elected for ${shards}`
+    case 'quorum_lost':
+      return `${store} lost the quorum of ${shards}`
+    case 'leaders_missing':
+      return `${store} finds no quorum for ${String(data.replicas)} of its shards`
+    case 'leaders_restored':
+      return `every shard on ${store} has a leader again`
     case 'operator_finished': {
-      const what = `${kindOf(event).replaceAll('-', ' ')} of ${shard}`
+      const subject = group === undefined && peer !== undefined ? peer : shards
       const state = data.state === 'finished' ? '' : ` ${String(data.state)}`
-      return count === 1 ? `${what}${state}` : `${count} times ${kindOf(event).replaceAll('-', ' ')}`
+      return `${String(data.kind).replaceAll('-', ' ')} of ${subject}${state}`
     }
     case 'config_changed':
       return `settings changed: ${String(data.changes)}`

@@ -140,7 +140,7 @@ export const history = z
           text: z.string(),
         }),
       )
-      .describe('Elections, operators, restarts and setting changes, oldest first'),
+      .describe('Elections, losses of quorum, operators, restarts and setting changes, oldest first'),
     missing,
   })
   .meta({ id: 'History' })

@@ -71,11 +71,11 @@ test('a change emits an event and is recorded with its author', async (t) => {
   assert.deepEqual(
     told.map(({ version, by, changes }) => [version, by, changes]),
     [
-      [1, '127.0.0.1', 'placement.downAfter: not set -> 10000'],
+      [1, '127.0.0.1', 'placement.downAfter: not set -> 10s'],
       [
         2,
         '127.0.0.1',
-        'placement.downAfter: 10000 -> not set, observability.tracing.otlp: not set -> "http://<redacted>@h/"',
+        'placement.downAfter: 10s -> not set, observability.tracing.otlp: not set -> "http://<redacted>@h/"',
       ],
     ],
   )

@@ -127,6 +127,43 @@ test('events of one kind within a step are one mark', () => {
   )
 })
 
+test('a mark never stands for events that differ in more than their shard', () => {
+  const at = (second: number): string => new Date(second * 1000).toISOString()
+  const change = (version: number, changes: string) =>
+    event('config_changed', at(version), { data: { version, changes } })
+  const move = (group: number, state: string) =>
+    event('operator_finished', at(7), { group, data: { kind: 'move', state } })
+  const events = [
+    change(1, 'a: 1 -> 2'),
+    change(2, 'a: 2 -> 1'),
+    change(3, 'a: 1 -> 2'),
+    ...['s2', 's3', 's2'].map((peer) => event('store_suspected', at(4), { peer })),
+    ...[2, 3].map((group) => event('quorum_lost', at(5), { group })),
+    event('leaders_missing', at(6), { data: { replicas: 4 } }),
+    move(2, 'finished'),
+    move(3, 'failed'),
+    move(4, 'finished'),
+    event('operator_finished', at(8), { peer: 's3', data: { kind: 'drain', state: 'finished' } }),
+    ...[5, 5].map((group) => event('election_won', at(9), { group })),
+  ]
+  assert.deepEqual(
+    marksOf(events, 0, 10_000).map(({ text }) => text),
+    [
+      'settings changed: a: 1 -> 2',
+      'settings changed: a: 2 -> 1',
+      'settings changed: a: 1 -> 2',
+      's2 became unreachable (2 times)',
+      's3 became unreachable',
+      's1 lost the quorum of 2 shards',
+      's1 finds no quorum for 4 of its shards',
+      'move of 2 shards',
+      'move of shard 3 failed',
+      'drain of s3',
+      's1 was elected for shard 5 (2 times)',
+    ],
+  )
+})
+
 test('flotilla history plots each metric and reports missing data', async (t) => {
   const { h } = await start(t)
   const endpoint = ['-e', `http://${h.gateway.address}`]
