@@ -32,6 +32,8 @@ export interface ShownSetting {
   readonly source: SettingSource | 'cluster'
   readonly dynamic: boolean
   readonly unit?: 'bytes' | 'ms'
+  /** The value is a string, even if it looks like a number. */
+  readonly text?: true
 }
 
 /** Ignores unknown or invalid cluster-wide settings, which a newer release may have written. */
@@ -85,6 +87,7 @@ export function shownSettings(effective: Effective, names?: ReadonlySet<string>)
         source: sources.get(name) ?? 'default',
         dynamic,
         ...(leaf.unit === undefined ? {} : { unit: leaf.unit }),
+        ...(leaf.form === 'text' && { text: true }),
       }
       return [name, shown]
     }),

@@ -37,7 +37,8 @@ test('every setting is shown with its value, its default and its source', () => 
     source: 'env',
   })
   assert.deepEqual(shown['gateway.listen']?.value, '127.0.0.1:8080')
-  assert.deepEqual(shown['store.dir'], { value: './data/s1', default: './data/s1', source: 'default', dynamic: false })
+  const dir = { value: './data/s1', default: './data/s1', source: 'default', dynamic: false, text: true }
+  assert.deepEqual(shown['store.dir'], dir)
   assert.equal(shown['transport.user']?.value, null)
   assert.equal(shown['storage.segmentBytes']?.unit, 'bytes')
 })

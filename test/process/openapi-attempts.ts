@@ -41,6 +41,7 @@ function pair(path: string, good: Partial<Attempt>, badPath: string, bad: Omit<A
 
 /** This cluster has no authentication, so it stores no tokens. */
 const TOKEN_PAIRS = {
+  showAccess: always('/access'),
   listTokens: always('/admin/tokens'),
   createToken: pair('/admin/tokens', { body: { name: 'a', role: 'read' }, status: 412 }, '/admin/tokens', {
     body: {},

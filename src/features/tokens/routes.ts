@@ -1,4 +1,7 @@
-/** Routes to create, list and revoke the access tokens that the cluster stores. No response contains a hash. */
+/**
+ * Routes to create, list and revoke the access tokens that the cluster stores, and to tell a caller its rights. No
+ * response contains a hash.
+ */
 import { createHash, randomBytes } from 'node:crypto'
 import { z } from 'zod'
 import {
@@ -11,7 +14,7 @@ import {
   utf8Decode,
   utf8Encode,
 } from '../../base/index.ts'
-import type { TokenDocument } from '../../gateway/documents/index.ts'
+import type { AccessDocument, TokenDocument } from '../../gateway/documents/index.ts'
 import {
   type AccessToken,
   absent,
@@ -72,9 +75,20 @@ const token = z.object({
   expiresAt: z.string().nullable(),
 }) satisfies z.ZodType<TokenDocument>
 const changed = token.extend({ unreached: z.array(z.string()).describe('Stores that have not confirmed the change.') })
+const access = token.pick({ role: true, prefixes: true }).extend({
+  name: z.string().nullable().describe('Null if the gateway does not authenticate requests.'),
+}) satisfies z.ZodType<AccessDocument>
 
 export function tokenRoutes(settings: SettingsPort | undefined): RouteDefinition[] {
   return [
+    operating({
+      path: '/access',
+      handler: showAccess,
+      role: 'read',
+      operationId: 'showAccess',
+      summary: "Get the name, role and prefixes of the caller's token",
+      responses: [json(access, 'The rights of the caller')],
+    }),
     operating({
       path: '/admin/tokens',
       handler: listTokens,
@@ -110,6 +124,15 @@ export function tokenRoutes(settings: SettingsPort | undefined): RouteDefinition
       responses: [json(changed, 'The revoked token'), absent('stored token')],
     }),
   ]
+}
+
+function showAccess(exchange: Exchange): void {
+  const { grant } = exchange
+  const document: AccessDocument =
+    grant === undefined
+      ? { name: null, role: 'admin', prefixes: [] }
+      : { name: grant.name, role: grant.token.role, prefixes: prefixTexts(grant.token) }
+  exchange.sendJson(200, document)
 }
 
 async function listTokens(exchange: Exchange): Promise<void> {
@@ -229,13 +252,17 @@ function storedDocument(
   }
 }
 
-function configuredDocument({ name, role, prefixes, rate }: AccessToken): TokenDocument {
-  const texts = prefixes.map((prefix) => utf8Decode(latin1ToBytes(prefix)) ?? prefix)
+function prefixTexts({ prefixes }: AccessToken): string[] {
+  return prefixes.map((prefix) => utf8Decode(latin1ToBytes(prefix)) ?? prefix)
+}
+
+function configuredDocument(token: AccessToken): TokenDocument {
+  const { name, role, rate } = token
   return {
     name,
     source: 'file',
     role,
-    prefixes: texts,
+    prefixes: prefixTexts(token),
     rate: rate ?? null,
     createdAt: null,
     createdBy: null,

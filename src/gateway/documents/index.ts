@@ -63,6 +63,11 @@ export interface TokenDocument {
   readonly expiresAt: string | null
 }
 
+/** The response of `GET /access`. */
+export interface AccessDocument extends Pick<TokenDocument, 'role' | 'prefixes'> {
+  readonly name: string | null
+}
+
 /** An entry of `GET /admin/kept-ranges`. The bounds are inclusive and percent-encoded. */
 export interface KeptRangeDocument {
   readonly id: string

@@ -33,7 +33,7 @@ export class DenialAudit {
     const status = error.code === 'UNAUTHENTICATED' ? 401 : error.code === 'PERMISSION_DENIED' ? 403 : undefined
     if (status === undefined) return
     // This is how the console learns that it needs a token.
-    if (status === 401 && route.operationId === 'showStats' && exchange.requestHeaders.authorization === undefined)
+    if (status === 401 && route.operationId === 'showAccess' && exchange.requestHeaders.authorization === undefined)
       return
     if (!this.#mayEmit()) {
       this.#suppressed++

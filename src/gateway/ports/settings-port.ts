@@ -7,7 +7,7 @@ import type { OperateRequest } from '../../protocol/index.ts'
 /** By dotted name. */
 export type ClusterSettings = ReadonlyMap<string, unknown>
 
-/** By dotted name: `{value, default, source, dynamic, unit?}`. */
+/** By dotted name: `{value, default, source, dynamic, unit?, text?}`. */
 export type SettingsView = Readonly<Record<string, unknown>>
 
 export type SettingsPlan =

@@ -49,6 +49,7 @@ const PROTECTED = [
   '/metrics',
   '/health',
   '/stats',
+  '/access',
   '/openapi.json',
   '/docs',
   '/events',
@@ -72,6 +73,20 @@ test('with tokens configured, everything but the probes needs one', async (t) =>
     h.router.calls.filter((call) => call !== 'scan'),
     [],
   )
+})
+
+test('tells a token its own rights, and does not audit the question', async (t) => {
+  const { h, events } = await start(t)
+  assert.deepEqual((await h.ask('/access', as('shop'))).json(), {
+    name: 'shop-name',
+    role: 'write',
+    prefixes: ['shop/', 'shop0', 'cart/'],
+  })
+  assert.deepEqual((await h.ask('/access', as('reader'))).json(), { name: 'reader-name', role: 'read', prefixes: [] })
+  await h.problem('/access', {}, 401, 'UNAUTHENTICATED')
+  assert.ok(!events.some(({ type }) => type.startsWith('admin_')))
+  const open = await startHarness(t)
+  assert.deepEqual((await open.ask('/access')).json(), { name: null, role: 'admin', prefixes: [] })
 })
 
 test('enforces the read, write and admin roles', async (t) => {

@@ -429,6 +429,7 @@ export const setting = z
     source: z.enum(['default', 'file', 'env', 'flag', 'cluster']),
     dynamic: z.boolean().describe('May be changed while the cluster runs.'),
     unit: z.enum(['bytes', 'ms']).optional(),
+    text: z.literal(true).optional().describe('The value is a string, even if it looks like a number.'),
     warning: z.string().optional().describe('In the response to a patch: why the value has no effect.'),
   })
   .meta({ id: 'Setting' })
