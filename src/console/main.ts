@@ -19,7 +19,7 @@ import { openTokens } from './views/tokens.ts'
 
 const SECTIONS: readonly Section[] = [
   { view: '', name: 'Overview', shortcut: 'o', open: openOverview },
-  { view: 'data', name: 'Data', shortcut: 'd', open: openData },
+  { view: 'data', name: 'Data', shortcut: 'd', isForAllRoles: true, open: openData },
   { view: 'shards', name: 'Shard map', shortcut: 's', open: openShardMap, openItem: openShard },
   { view: 'heatmap', name: 'Heat map', shortcut: 'h', open: openHeatmap },
   { view: 'stores', name: 'Stores', shortcut: 't', open: openStores, openItem: openStore },

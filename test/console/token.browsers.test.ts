@@ -1,10 +1,19 @@
-/** The console prompts for a token, keeps it per tab, sends it with every request and forgets it on demand. */
+/** The console prompts for a token, keeps it per tab, sends it with every request and forgets it on demand. It creates tokens, and makes only the requests that a token may make. */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
-import { test } from 'node:test'
-import { startStore } from '../../src/index.ts'
-import { freePort } from '../../tools/dev/cluster/ports.ts'
-import { buildConsole, CHROMIUM_ABSENT, findChromium, launchBrowser, openViewer, picture } from '../support/browser.ts'
+import { type TestContext, test } from 'node:test'
+import type { Page } from 'playwright-core'
+import type { EventRow } from '../../src/console/api/shapes.ts'
+import {
+  buildConsole,
+  CHROMIUM_ABSENT,
+  findChromium,
+  launchBrowser,
+  nextFrame,
+  openViewer,
+  picture,
+} from '../support/browser.ts'
+import { startStore } from '../support/cluster/running-store.ts'
 import { startHarness } from '../support/gateway/harness.ts'
 
 const CHROMIUM = findChromium()
@@ -38,8 +47,13 @@ test('the console asks for a token and sends it', {
   const dialog = page.getByRole('dialog', { name: 'Token required' })
 
   await page.goto(`http://127.0.0.1:${h.gateway.port}/console`)
+  await dialog.getByLabel('Token').fill('“open-sesame”')
+  await page.keyboard.press('Enter')
+  await dialog.getByText('A token cannot contain the character “.').waitFor()
+  await picture(viewer, 'token-quoted')
   await dialog.getByLabel('Token').fill('guess')
-  assert.deepEqual(anonymous, ['/stats'])
+  await dialog.getByRole('alert').waitFor({ state: 'detached' })
+  assert.deepEqual(anonymous, ['/access'])
   assert.equal(await page.locator('.notice').count(), 0)
   await picture(viewer, 'token')
   await page.keyboard.press('Enter')
@@ -61,8 +75,8 @@ test('the console asks for a token and sends it', {
   await page.getByRole('button', { name: 'Forget token' }).click()
   await dialog.getByLabel('Token').fill('look-only')
   await dialog.getByRole('button', { name: 'Continue' }).click()
-  await page.getByText('Access denied').waitFor()
-  await page.getByText('the token does not have the role admin').first().waitFor()
+  await page.getByRole('region', { name: 'Token' }).getByText('Token two, role read').waitFor()
+  await page.getByRole('heading', { level: 1, name: 'Data' }).waitFor()
   await page.getByRole('button', { name: 'Forget token' }).click()
   await dialog.waitFor()
   // A dismissed prompt does not reopen automatically.
@@ -72,46 +86,134 @@ test('the console asks for a token and sends it', {
   await dialog.waitFor()
 })
 
-test('the console creates and revokes a token', { skip: CHROMIUM === undefined && CHROMIUM_ABSENT }, async () => {
-  const listen = `127.0.0.1:${await freePort()}`
-  const tokens = [
-    {
-      name: 'root',
-      hash: `sha256:${createHash('sha256').update('open-sesame').digest('hex')}`,
-      role: 'admin' as const,
-    },
-  ]
-  const store = await startStore({
-    storage: { engine: 'memory' },
-    cluster: { bootstrap: { stores: ['s1'], shards: 1 } },
-    transport: { servers: [`nats://127.0.0.1:${await freePort()}`], token: 'broker-secret' },
-    observability: { log: { level: 'error' } },
-    gateway: { listen, tokens },
-  })
+const skip = CHROMIUM === undefined && CHROMIUM_ABSENT
+const ROOT = 'open-sesame'
+
+/** Starts a store whose only token is `ROOT`, and a browser. */
+async function start(t: TestContext) {
+  buildConsole()
+  const hash = `sha256:${createHash('sha256').update(ROOT).digest('hex')}`
+  const { base } = await startStore(t, { 'gateway.tokens': JSON.stringify([{ name: 'root', hash, role: 'admin' }]) })
   const browser = await launchBrowser(CHROMIUM ?? '')
-  try {
-    const viewer = await openViewer(browser)
-    const { page } = viewer
-    const click = (name: string) => page.getByRole('button', { name, exact: true }).last().click()
-    await page.goto(`http://${listen}/console#/tokens`)
-    await page.getByRole('dialog').getByLabel('Token').fill('open-sesame')
-    await click('Continue')
-    await click('New token …')
-    await page.getByLabel('Name').fill('acme')
-    await page.getByLabel('Key prefix').fill('<b>/')
-    await page.getByLabel('Days').fill('90')
-    await click('Create')
-    const headers = { Authorization: `Bearer ${await page.getByText(/^flotilla\.acme\./).textContent()}` }
-    const statusOf = async (prefix: string) =>
-      (await fetch(`http://${listen}/usage?prefix=${prefix}`, { headers })).status
-    assert.deepEqual([await statusOf('<b>/'), await statusOf('')], [200, 403])
-    await page.getByRole('table').getByText('<b>/').waitFor()
-    await picture(viewer, 'token-created')
-    for (const name of ['Close', 'Revoke …', 'Revoke']) await click(name)
-    await page.getByText('Done.').waitFor()
-    assert.equal(await statusOf('<b>/'), 401)
-  } finally {
-    await browser.close()
-    await store.close()
+  t.after(() => browser.close())
+  const viewer = await openViewer(browser)
+  const admin = async <Shape>(method: string, path: string, json?: object): Promise<Shape> => {
+    const body = json === undefined ? null : JSON.stringify(json)
+    const response = await fetch(base + path, { method, body, headers: { Authorization: `Bearer ${ROOT}` } })
+    assert.ok(response.ok, `${path}: ${response.status}`)
+    return (await response.json()) as Shape
   }
+  const signIn = async (route: string, token: string): Promise<void> => {
+    await viewer.page.goto(`${base}/console#/${route}`)
+    await viewer.page.getByRole('dialog').getByLabel('Token').fill(token)
+    await click(viewer.page, 'Continue')
+  }
+  return { base, viewer, page: viewer.page, admin, signIn }
+}
+
+function click(page: Page, name: string): Promise<void> {
+  return page.getByRole('button', { name, exact: true }).last().click()
+}
+
+test('the console creates a token once, keeps it until it is saved, and revokes it', { skip }, async (t) => {
+  const { base, viewer, page, signIn } = await start(t)
+  await signIn('settings', ROOT)
+  await page.getByRole('link', { name: 'Tokens' }).click()
+  await click(page, 'New token …')
+  await page.getByLabel('Name').fill('acme')
+  await page.getByLabel('Key prefix').fill('<b>/')
+  await page.getByLabel('Days').fill('90')
+  const dialog = page.getByRole('dialog')
+  const dismiss = async (): Promise<void> => {
+    for (let i = 0; i < 3; i++) {
+      await page.keyboard.press('Escape')
+      await nextFrame(page)
+    }
+    await page.mouse.click(5, 5)
+    await nextFrame(page)
+    assert.equal(await dialog.isVisible(), true)
+  }
+  const released = Promise.withResolvers<void>()
+  let creations = 0
+  await page.route('**/admin/tokens', async (route) => {
+    if (route.request().method() === 'POST') creations++
+    await released.promise
+    await route.continue()
+  })
+  const create = dialog.locator('button[type=submit]:enabled')
+  const { x, y } = (await create.boundingBox()) ?? assert.fail()
+  await create.dblclick()
+  await dismiss()
+  released.resolve()
+  const secret = page.getByText(/^flotilla\.acme\./)
+  const headers = { Authorization: `Bearer ${await secret.textContent()}` }
+  await page.mouse.click(x + 5, y + 5)
+  await dismiss()
+  await page.goBack()
+  await page.getByRole('heading', { level: 1, name: 'Settings' }).waitFor()
+  await page.goForward()
+  await page.getByRole('table').getByText('<b>/').waitFor()
+  assert.deepEqual([await secret.isVisible(), creations], [true, 1])
+  const statusOf = async (prefix: string) => (await fetch(`${base}/usage?prefix=${prefix}`, { headers })).status
+  assert.deepEqual([await statusOf('<b>/'), await statusOf('')], [200, 403])
+  await picture(viewer, 'token-created')
+  await dialog.getByLabel('I have saved it').check()
+  for (const name of ['Close', 'Revoke …', 'Revoke']) await click(page, name)
+  await page.getByText('Done.').waitFor()
+  assert.equal(await statusOf('<b>/'), 401)
+})
+
+test('a prefix token lands on its keys, is told its prefixes, and makes no forbidden request', { skip }, async (t) => {
+  const { viewer, page, admin, signIn } = await start(t)
+  const prefixes = ['shop/', 'cart\u202e/']
+  const { token } = await admin<{ token: string }>('POST', '/admin/tokens', { name: 'shop', role: 'read', prefixes })
+  await admin('POST', '/batch', { ops: [{ op: 'put', key: 'shop/1', value: 'fig' }] })
+  await page.clock.install()
+  const forbidden: string[] = []
+  page.on('response', (response) => response.status() === 403 && forbidden.push(new URL(response.url()).pathname))
+  await signIn('', token)
+  await page.getByRole('button', { name: 'shop/1' }).waitFor()
+  await page.locator('.health', { hasText: 'Healthy' }).waitFor()
+  const rights = page.getByRole('region', { name: 'Token' })
+  assert.deepEqual(await rights.getByRole('link').allTextContents(), ['shop/', 'cart\\u{202e}/'])
+  assert.deepEqual(await page.locator('nav a').allTextContents(), ['Data'])
+  assert.equal(await page.locator('.notice').count(), 0)
+  await picture(viewer, 'prefix-token')
+
+  await page.keyboard.type('ge')
+  await page.getByText('Events requires a token with the role admin.').waitFor()
+  await page.getByRole('link', { name: 'Go to Data' }).click()
+  await page.getByRole('button', { name: 'shop/1' }).click()
+  await click(page, 'Delete …')
+  await page.getByText('This token can only read.').waitFor()
+  await click(page, 'Cancel')
+  assert.deepEqual(forbidden, [])
+
+  await page.getByRole('button', { name: 'All keys' }).click()
+  await click(page, 'Watch changes')
+  const changes = page.locator('.card', { has: page.getByRole('heading', { name: 'Changes' }) })
+  await changes.getByText('PERMISSION_DENIED').waitFor()
+  await page.clock.runFor(10_000)
+  await picture(viewer, 'forbidden-watch')
+  assert.equal(await page.getByText('Reconnecting').count(), 0)
+  assert.equal(forbidden.filter((path) => path === '/watch').length, 1)
+  assert.deepEqual((await admin<{ events: EventRow[] }>('GET', '/events?type=admin_refused')).events, [])
+})
+
+test('the console stops polling when its token is revoked', { skip }, async (t) => {
+  const { page, admin, signIn } = await start(t)
+  const { token } = await admin<{ token: string }>('POST', '/admin/tokens', { name: 'ops', role: 'admin' })
+  await page.clock.install()
+  await signIn('', token)
+  await page.locator('.health', { hasText: /Healthy.*live/ }).waitFor()
+  await admin('DELETE', '/admin/tokens/ops')
+  await page.getByText('The gateway rejected the previous token.').waitFor()
+  await page.keyboard.press('Escape')
+  await page.getByText('Enter an access token').waitFor()
+  const requests: string[] = []
+  page.on('request', (request) => request.headers().authorization && requests.push(request.url()))
+  await page.keyboard.type('rgs')
+  await page.clock.runFor(60_000)
+  await nextFrame(page)
+  assert.deepEqual(requests, [])
 })

@@ -36,6 +36,8 @@ export interface Viewer {
 export interface ViewerOptions {
   readonly dark?: boolean
   readonly phone?: boolean
+  /** Accepts a certificate from the tests' own authority. */
+  readonly trustsAnyCertificate?: boolean
 }
 
 export async function launchBrowser(binary: string): Promise<Browser> {
@@ -55,6 +57,7 @@ export async function openViewer(browser: Browser, options: ViewerOptions = {}):
   const context = await browser.newContext({
     viewport: options.phone === true ? { width: 375, height: 812 } : { width: 1280, height: 860 },
     colorScheme: options.dark === true ? 'dark' : 'light',
+    ignoreHTTPSErrors: options.trustsAnyCertificate === true,
     reducedMotion: 'reduce',
     // An offset that is not a whole hour exposes any use of local time.
     timezoneId: 'Asia/Kathmandu',

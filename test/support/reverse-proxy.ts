@@ -21,7 +21,7 @@ export function findProxy(kind: ProxyKind): string | undefined {
   return directories.map((directory) => join(directory, kind)).find(isExecutable)
 }
 
-/** Resolves with the proxy's URL once it listens. `directives` are for nginx. */
+/** Resolves with the proxy's URL once it listens. `directives` are for nginx, which also serves the gateway below `/proxied`. */
 export async function startProxy(
   t: TestContext,
   kind: ProxyKind,
@@ -61,6 +61,7 @@ function nginxLines(directory: string, port: number, gatewayPort: number, direct
     `upstream gateways { ${`server 127.0.0.1:${gatewayPort} max_fails=0; `.repeat(2)}}`,
     ...directives,
     `server { listen 127.0.0.1:${port}; location / { proxy_pass http://gateways; proxy_set_header Host $http_host; }`,
+    'location /proxied/ { proxy_pass http://gateways/; proxy_set_header Host $http_host; }',
     // No file exists here.
     `location /static/ { root ${directory}; } }`,
     '}',

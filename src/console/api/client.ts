@@ -7,13 +7,16 @@ export class Failure extends Error {
   readonly status: number
   readonly hint: string | undefined
   readonly requestId: string | undefined
+  /** All members of the problem document. */
+  readonly problem: object
 
-  constructor(message: string, code: string, status: number, hint?: string, requestId?: string) {
+  constructor(message: string, code: string, status: number, hint?: string, requestId?: string, problem: object = {}) {
     super(message)
     this.code = code
     this.status = status
     this.hint = hint
     this.requestId = requestId
+    this.problem = problem
   }
 }
 
@@ -38,7 +41,6 @@ const REQUEST_MS_MAX = 20_000
 
 export class Client {
   readonly #credentials: Credentials
-  #anonymous: Promise<Failure | undefined> | undefined
 
   constructor(credentials: Credentials) {
     this.#credentials = credentials
@@ -61,24 +63,6 @@ export class Client {
 
   /** Returns a successful response with an unread body. Passing a signal disables the default timeout. */
   async send(path: string, options: RequestOptions = {}): Promise<Response> {
-    const failure = this.#credentials.token === undefined ? await this.#checkAnonymous() : undefined
-    if (failure === undefined) return await this.#fetch(path, options)
-    this.#credentials.refused(failure)
-    throw failure
-  }
-
-  /** Asks once whether a token is required, on a route whose rejections are not audited. */
-  #checkAnonymous(): Promise<Failure | undefined> {
-    this.#anonymous ??= this.#fetch('stats', {})
-      .then(bytesOf)
-      .then(
-        () => undefined,
-        (error: Failure) => (error.status === 401 ? error : undefined),
-      )
-    return this.#anonymous
-  }
-
-  async #fetch(path: string, options: RequestOptions): Promise<Response> {
     const { token } = this.#credentials
     const headers: Record<string, string> = { Accept: 'application/json', ...options.headers }
     if (token !== undefined) headers.Authorization = `Bearer ${token}`
@@ -103,7 +87,8 @@ export class Client {
       throw unknownOutcome(`a proxy responded with status ${response.status}`, response.status)
     if (response.ok) return response
     const failure = await failureOf(response)
-    if (failure.status === 401) this.#credentials.refused(failure)
+    // The user may have entered another token meanwhile.
+    if (failure.status === 401 && token === this.#credentials.token) this.#credentials.refused(failure)
     throw failure
   }
 }
@@ -147,7 +132,7 @@ async function failureOf(response: Response): Promise<Failure> {
   try {
     const problem = (await response.json()) as Readonly<Record<string, string | undefined>>
     const message = problem.detail ?? problem.title ?? `status ${response.status}`
-    return new Failure(message, problem.code ?? 'UNKNOWN', response.status, problem.hint, problem.requestId)
+    return new Failure(message, problem.code ?? 'UNKNOWN', response.status, problem.hint, problem.requestId, problem)
   } catch {
     // The body is not JSON, so the response probably came from a proxy.
     return new Failure(`status ${response.status}`, 'UNKNOWN', response.status)

@@ -1,5 +1,5 @@
 /** Gateway queries shared by several views. */
-import type { Client } from './client.ts'
+import { asFailure, type Client } from './client.ts'
 import type { EventRow, MissingStore, Operator, Shard, Store } from './shapes.ts'
 
 const PAGE_SHARDS = 1000
@@ -26,6 +26,27 @@ export async function allStores(client: Client): Promise<readonly Store[]> {
 
 export async function allOperators(client: Client): Promise<readonly Operator[]> {
   return (await client.json<{ operators: readonly Operator[] }>('admin/operators')).operators
+}
+
+/** The process that serves the console. A standalone gateway has no store. */
+export type Responder = { readonly store: string } | { readonly store: null; readonly gateway: string }
+
+/** The part of the status that every token may read. Its members are null if the gateway could not obtain it in time. */
+export interface Health {
+  readonly ok: boolean | null
+  readonly health: string | null
+  readonly findingCodes?: readonly string[]
+}
+
+/** A gateway that is not ready responds with an error, which still describes the cluster. */
+export async function clusterHealth(client: Client): Promise<Health> {
+  try {
+    return await client.json<Health>('health')
+  } catch (error) {
+    const { problem } = asFailure(error)
+    if ('ok' in problem) return problem as Health
+    throw error
+  }
 }
 
 export interface Events {

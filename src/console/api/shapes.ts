@@ -2,6 +2,7 @@
 import type { OperatorDocument } from '../../gateway/documents/index.ts'
 
 export type {
+  AccessDocument as Access,
   CallDocument as Call,
   DecisionDocument as Decision,
   EntryDocument as Entry,

@@ -1,8 +1,14 @@
-/** A stack of modal dialogs. The native `dialog` element traps and restores focus, and closes on Escape. */
+/**
+ * A stack of modal dialogs. The native `dialog` element traps and restores focus, and closes on Escape. A click beside a
+ * dialog does nothing, because a dialog changes its size under the pointer.
+ */
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
+import { visible } from '../parts/kv/keys.ts'
 
 export interface Dialog {
   readonly title: string
+  /** While true, closing would lose something, so the dialog stays open, even if the page changes. */
+  readonly isHeld?: boolean
   render(): Child
   /** Called once, regardless of how the dialog was closed. */
   closed?(): void
@@ -26,6 +32,10 @@ export class Dialogs {
     return this.#open.length === 0
   }
 
+  get isHeld(): boolean {
+    return this.#open.some(({ dialog }) => dialog.isHeld)
+  }
+
   show(dialog: Dialog): void {
     this.#count++
     this.#open = [...this.#open, { id: this.#count, dialog }]
@@ -34,7 +44,7 @@ export class Dialogs {
 
   close(dialog: Dialog): void {
     const found = this.#open.find((each) => each.dialog === dialog)
-    if (found === undefined) return
+    if (found === undefined || dialog.isHeld) return
     this.#open = this.#open.filter((each) => each !== found)
     dialog.closed?.()
     this.#redraw()
@@ -59,18 +69,15 @@ export class Dialogs {
           ;(element as HTMLDialogElement).showModal()
           return undefined
         },
-        onclose: close,
-        // Only a click on the backdrop has the dialog element itself as its target.
-        onmousedown: (event: Event) => {
-          if (event.target === event.currentTarget) close()
-        },
+        // Browsers do not let a page refuse a repeated Escape, so a held dialog is opened again.
+        onclose: (event: Event) => (dialog.isHeld ? (event.target as HTMLDialogElement).showModal() : close()),
       },
       h(
         'div.dialog',
         h(
           'header',
-          h('h2', { id: `dialog-${id}` }, dialog.title),
-          h('button.quiet', { type: 'button', 'aria-label': 'Close', onclick: close }, '✕'),
+          h('h2', { id: `dialog-${id}` }, visible(dialog.title)),
+          h('button.quiet', { type: 'button', 'aria-label': 'Close', disabled: dialog.isHeld, onclick: close }, '✕'),
         ),
         dialog.render(),
       ),

@@ -1,18 +1,25 @@
-/** The application shell: navigation, the health indicator, keyboard shortcuts and rendering. */
+/**
+ * The application shell: navigation, the health indicator, keyboard shortcuts and rendering.
+ *
+ * With each token, it first asks for the token's rights, and then opens only the pages that the token may use. After a
+ * 401 response it stops refreshing, because each rejected admin request is an event in the audit trail.
+ */
 import { Client, type Failure } from '../api/client.ts'
-import type { Status } from '../api/shapes.ts'
+import { clusterHealth, type Health } from '../api/cluster.ts'
+import type { Access, Status } from '../api/shapes.ts'
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
 import { Painter } from '../dom/patch.ts'
-import { span } from '../parts/format.ts'
+import { shown } from '../parts/components.ts'
+import { keyText, utf8Bytes, visible } from '../parts/kv/keys.ts'
 import type { World } from '../world.ts'
-import { clusterState } from './cluster-state.ts'
+import { type ClusterState, clusterState } from './cluster-state.ts'
 import { type Dialog, Dialogs } from './dialogs.ts'
 import { Loaded } from './loaded.ts'
 import type { Context, OpenPage, Page } from './page.ts'
 import { Readings } from './readings.ts'
 import { RefreshScheduler } from './refresh-scheduler.ts'
 import { ResponseCache } from './response-cache.ts'
-import { link, routeOf } from './route.ts'
+import { link, type Route, routeOf } from './route.ts'
 import { Session } from './session.ts'
 
 const NAME = 'flotilla.theme'
@@ -34,12 +41,25 @@ export interface Section {
   readonly shortcut?: string
   /** Omits the view from the navigation. */
   readonly isHidden?: boolean
+  /** By default, a view requires the admin role. */
+  readonly isForAllRoles?: boolean
   readonly open: OpenPage
   /** Opens the detail page if the link names an item. */
   readonly openItem?: OpenPage
 }
 
 const TOAST_MS = 3_000
+/** How long `g` waits for the key of a view. */
+const SEQUENCE_MS = 2_000
+const NO_ACCESS: Access = { name: null, role: 'read', prefixes: [] }
+
+/** What the shell has loaded with one token. */
+interface Queries {
+  readonly access: Loaded<Access>
+  readonly status: Loaded<Status>
+  /** Replaces the status for the other roles. */
+  readonly health: Loaded<Health>
+}
 
 export class Frame {
   readonly #world: World
@@ -48,7 +68,7 @@ export class Frame {
   readonly #context: Context
   readonly #session: Session
   readonly #dialogs: Dialogs
-  #status: Loaded<Status>
+  #queries: Queries
   #responses = new ResponseCache()
   readonly #shortcuts: Shortcuts
   #refreshScheduler: RefreshScheduler | undefined
@@ -66,14 +86,18 @@ export class Frame {
     const redraw = (): void => this.redraw()
     this.#painter = new Painter(root, redraw)
     this.#dialogs = new Dialogs(redraw)
-    this.#session = new Session(world, this.#dialogs, () => {
-      // Discard cached responses, which the new token may not be allowed to see.
-      this.#responses = new ResponseCache()
-      this.#status = this.#newStatus()
-      this.#begin()
+    this.#session = new Session(world, this.#dialogs, {
+      changed: () => {
+        // Discard cached responses, which the new token may not be allowed to see.
+        this.#responses = new ResponseCache()
+        this.#queries = this.#newQueries()
+        this.#begin()
+      },
+      refused: () => this.#refreshScheduler?.stop(),
     })
     const client = new Client(this.#session)
     const responses = (): ResponseCache => this.#responses
+    const queries = (): Queries => this.#queries
     this.#context = {
       client,
       world,
@@ -81,6 +105,12 @@ export class Frame {
       readings: new Readings(),
       get responses() {
         return responses()
+      },
+      get access() {
+        return queries().access.value ?? NO_ACCESS
+      },
+      get status() {
+        return queries().status
       },
       endpoint: new URL('.', location.href).href.slice(0, -1),
       redraw,
@@ -93,7 +123,7 @@ export class Frame {
       },
       showToast: (text) => this.#showToast(text),
     }
-    this.#status = this.#newStatus()
+    this.#queries = this.#newQueries()
     this.#shortcuts = new Shortcuts({
       goTo: new Map(
         sections.flatMap(({ shortcut, view }) =>
@@ -101,10 +131,11 @@ export class Frame {
         ),
       ),
       keys: new Map([
-        ['?', () => this.#dialogs.show(helpDialog(sections))],
+        ['?', () => this.#dialogs.show(helpDialog(this.#allowedSections))],
         ['t', () => this.#showToast(`Colours: ${nextTheme(world)}`)],
         ['r', () => this.#refreshScheduler?.refreshWithin(0)],
       ]),
+      nowMs: () => world.nowMs(),
       areOff: () => !this.#dialogs.isEmpty,
     })
   }
@@ -113,6 +144,8 @@ export class Frame {
     applyTheme(chosenTheme(this.#world))
     addEventListener('hashchange', () => this.#follow())
     document.addEventListener('keydown', (event) => this.#shortcuts.take(event))
+    addEventListener('beforeunload', (event) => this.#dialogs.isHeld && event.preventDefault())
+    confineDoubleClicks()
     this.#begin()
   }
 
@@ -125,8 +158,26 @@ export class Frame {
     })
   }
 
-  #newStatus(): Loaded<Status> {
-    return new Loaded(this.#context, 'status', () => this.#context.client.json<Status>('admin/status'))
+  #newQueries(): Queries {
+    const context = this.#context
+    return {
+      access: new Loaded(context, 'access', () => context.client.json<Access>('access')),
+      status: new Loaded(context, 'status', () => context.client.json<Status>('admin/status')),
+      health: new Loaded(context, 'health', () => clusterHealth(context.client)),
+    }
+  }
+
+  get #isAdmin(): boolean {
+    return this.#context.access.role === 'admin'
+  }
+
+  get #allowedSections(): readonly Section[] {
+    return this.#sections.filter(({ isForAllRoles }) => this.#isAdmin || isForAllRoles)
+  }
+
+  /** The query behind the health indicator. */
+  get #report(): Loaded<Status> | Loaded<Health> {
+    return this.#isAdmin ? this.#queries.status : this.#queries.health
   }
 
   /** Reopens the page and restarts refreshing with the current token. */
@@ -142,9 +193,15 @@ export class Frame {
   }
 
   async #refresh(): Promise<boolean> {
-    await Promise.all([this.#page?.refresh(), this.#status.load()])
+    if (this.#session.isRefused) return false
+    const { access } = this.#queries
+    if (access.value === undefined) await access.load()
+    if (access.value === undefined || access !== this.#queries.access) return false
+    if (this.#page === undefined) this.#open()
+    if (this.#isAdmin) this.#refreshScheduler?.followEvents()
+    await Promise.all([this.#page?.refresh(), this.#report.load()])
     this.redraw()
-    return (this.#status.value?.operators.running ?? 0) > 0
+    return (this.#queries.status.value?.operators.running ?? 0) > 0
   }
 
   #follow(): void {
@@ -156,21 +213,26 @@ export class Frame {
 
   #open(): void {
     this.#page?.close?.()
+    this.#page = undefined
     this.#isMenuOpen = false
     this.#shownHash = location.hash
+    this.redraw()
+    if (this.#queries.access.value === undefined || this.#session.isRefused) return
+    const landing = landingOf(routeOf(location.hash), this.#context.access)
+    if (landing !== undefined) this.#context.rename(landing)
     const route = routeOf(location.hash)
     const section = this.#sections.find(({ view }) => view === route.view)
     this.#view = section?.view ?? 'nowhere'
     if (section === undefined) this.#page = notFoundPage()
+    else if (!this.#allowedSections.includes(section)) this.#page = forbiddenPage(section)
     else if (route.item !== '' && section.openItem !== undefined) this.#page = section.openItem(this.#context, route)
     else this.#page = section.open(this.#context, route)
-    document.title = `${this.#page.title} · Flotilla`
+    document.title = `${visible(this.#page.title)} · Flotilla`
     scrollTo(0, 0)
-    this.redraw()
   }
 
   #showToast(text: string): void {
-    this.#toast = text
+    this.#toast = visible(text)
     this.#cancelToast?.()
     this.#cancelToast = this.#world.after(TOAST_MS, () => {
       this.#toast = undefined
@@ -180,13 +242,14 @@ export class Frame {
   }
 
   #render(): VirtualNode[] {
-    const content =
-      this.#status.failure?.status === 401
-        ? h('p.empty', 'Enter an access token to use the console.')
-        : this.#page?.render()
+    const content = this.#session.isRefused
+      ? h('p.empty', 'Enter an access token to use the console.')
+      : (this.#page?.render() ?? shown(this.#queries.access, () => null))
+    // This covers the pages that are paused or do not refresh.
+    const className = this.#report.failure === undefined ? undefined : 'outdated'
     return [
       h('a.skip', { href: '#content', onclick: (event: Event) => this.#skip(event) }, 'Skip to content'),
-      h('div.frame', this.#side(), h('main', { id: 'content', tabindex: '-1' }, content)),
+      h('div.frame', this.#side(), h('main', { id: 'content', tabindex: '-1', class: className }, content)),
       h('div', { key: 'dialogs' }, this.#dialogs.render()),
       h('output.toast', { key: 'toast', class: this.#toast === undefined ? 'hidden' : '' }, this.#toast ?? ''),
     ]
@@ -221,7 +284,7 @@ export class Frame {
       h(
         'nav',
         { id: 'views', 'aria-label': 'Views' },
-        this.#sections
+        (this.#page === undefined ? [] : this.#allowedSections)
           .filter(({ isHidden }) => isHidden !== true)
           .map(({ view, name, shortcut }) =>
             h(
@@ -235,13 +298,14 @@ export class Frame {
             ),
           ),
       ),
-      h('div.corner', this.#health(), this.#corner()),
+      h('div.corner', this.#health(), rightsOf(this.#context.access), this.#corner()),
     )
   }
 
   #health(): Child {
-    const { value, failure, ageSeconds } = this.#status
-    const [state, text] = failure !== undefined ? failureText(failure) : stateText(value, ageSeconds)
+    const { value, ageSeconds } = this.#report
+    const failure = this.#queries.access.failure ?? this.#report.failure
+    const [state, text] = this.#session.isRefused ? ['idle', 'Token required'] : healthState(value, failure, ageSeconds)
     return h(
       'a.health',
       { href: link(''), title: failure?.message ?? value?.health ?? '' },
@@ -268,8 +332,12 @@ export class Frame {
         },
         `Colours: ${theme}`,
       ),
-      h('button.quiet', { type: 'button', onclick: () => this.#dialogs.show(helpDialog(this.#sections)) }, 'Shortcuts'),
-      this.#status.failure?.status === 401 &&
+      h(
+        'button.quiet',
+        { type: 'button', onclick: () => this.#dialogs.show(helpDialog(this.#allowedSections)) },
+        'Shortcuts',
+      ),
+      this.#session.isRefused &&
         h('button', { type: 'button', onclick: () => this.#session.promptForToken() }, 'Enter token'),
       this.#session.token !== undefined &&
         h('button.quiet', { type: 'button', onclick: () => this.#session.forget() }, 'Forget token'),
@@ -287,20 +355,53 @@ function logo(): VirtualNode {
   )
 }
 
-/** An authorisation error says nothing about the health of the cluster. */
-function failureText({ status }: Failure): readonly [state: string, words: string] {
-  if (status === 401) return ['idle', 'Token required']
-  return status === 403 ? ['idle', 'Access denied'] : ['bad', 'Unreachable']
+/** An authorisation error says nothing about the health of the cluster. `ageSeconds` is set if the report is stale. */
+function healthState(report?: Health | Status, failure?: Failure, ageSeconds?: number): ClusterState {
+  if (failure !== undefined) return failure.status === 403 ? ['idle', 'Access denied'] : ['bad', 'Unreachable']
+  return report === undefined ? ['idle', 'Loading …'] : clusterState(report, ageSeconds)
 }
 
-/** `ageSeconds` is set if the status is stale. */
-function stateText(
-  status: Status | undefined,
-  ageSeconds: number | undefined,
-): readonly [state: string, words: string] {
-  if (status === undefined) return ['idle', 'Loading …']
-  const [state, text] = clusterState(status)
-  return ageSeconds === undefined ? [state, text] : ['idle', `${text} ${span(ageSeconds)} ago`]
+/** Returns the link to open instead of a starting point that the token may not use. */
+function landingOf({ view, query }: Route, { role, prefixes: [prefix] }: Access): string | undefined {
+  const isOverviewForbidden = view === '' && role !== 'admin'
+  const isAllKeysForbidden = view === 'data' && query.size === 0 && prefix !== undefined
+  return isOverviewForbidden || isAllKeysForbidden ? link('data', '', { prefix }) : undefined
+}
+
+function rightsOf({ name, role, prefixes }: Access): Child {
+  if (name === null) return null
+  return h(
+    'section.rights',
+    { 'aria-label': 'Token' },
+    h('p.muted', 'Token ', h('b', visible(name)), `, role ${role}`, prefixes.length > 0 && ', for these prefixes:'),
+    prefixes.map((prefix) => h('a', { href: link('data', '', { prefix }) }, h('code', keyText(utf8Bytes(prefix))))),
+  )
+}
+
+/**
+ * The first click of a double click can open, change or close a dialog. The second must not then operate whatever has
+ * appeared under the pointer.
+ */
+function confineDoubleClicks(): void {
+  let first: Element | null = null
+  const confine = (event: MouseEvent): void => {
+    const control = (event.target as Element).closest('a, button, label, input')
+    if (event.detail <= 1) first = control
+    else if (control !== first) {
+      event.preventDefault()
+      event.stopPropagation()
+    }
+  }
+  document.addEventListener('click', confine, { capture: true })
+}
+
+function forbiddenPage({ name }: Section): Page {
+  return {
+    title: name,
+    render: () =>
+      h('p.empty', `${name} requires a token with the role admin. `, h('a', { href: link('data') }, 'Go to Data')),
+    refresh: () => Promise.resolve(),
+  }
 }
 
 function notFoundPage(): Page {
@@ -341,23 +442,27 @@ function nextTheme(world: World): Theme {
 interface Bindings {
   readonly goTo: ReadonlyMap<string, () => void>
   readonly keys: ReadonlyMap<string, () => void>
+  nowMs(): number
   areOff(): boolean
 }
 
 /** Keyboard shortcuts. They are disabled while a field has focus or a dialog is open. */
 class Shortcuts {
   readonly #bindings: Bindings
-  #afterG = false
+  /** When `g` was pressed, if it was the last key. */
+  #startedMs: number | undefined
 
   constructor(bindings: Bindings) {
     this.#bindings = bindings
   }
 
   take(event: KeyboardEvent): void {
+    const nowMs = this.#bindings.nowMs()
+    const wasAfterG = this.#startedMs !== undefined && nowMs - this.#startedMs < SEQUENCE_MS
+    this.#startedMs = undefined
     if (event.ctrlKey || event.metaKey || event.altKey || this.#bindings.areOff() || isTyping(event.target)) return
-    const run = this.#afterG ? this.#bindings.goTo.get(event.key) : this.#bindings.keys.get(event.key)
-    const wasAfterG = this.#afterG
-    this.#afterG = event.key === 'g' && !wasAfterG
+    const run = (wasAfterG ? this.#bindings.goTo : this.#bindings.keys).get(event.key)
+    if (event.key === 'g' && !wasAfterG) this.#startedMs = nowMs
     if (run !== undefined) run()
     else if (event.key === '/' && !wasAfterG) document.querySelector<HTMLElement>('main [data-search]')?.focus()
     else return

@@ -1,6 +1,7 @@
 /**
- * The loading state of one query. Concurrent loads share a request, and the last good value survives a failure. If the
- * first load is slow or fails, a cached response is shown.
+ * The loading state of one query. Concurrent loads share a request, and the last good value survives an outage. If the
+ * first load is slow or fails, a cached response is shown. The value is always the response to the latest query, and
+ * is dropped once the gateway reports that its resource is missing or forbidden.
  */
 import { asFailure, type Failure } from '../api/client.ts'
 import type { World } from '../world.ts'
@@ -28,6 +29,9 @@ export class Loaded<Value> {
   readonly #fetch: () => Promise<Value>
   readonly #readCache: () => Known<Value> | undefined
   #pending: Promise<void> | undefined
+  /** The name of the latest query, and a counter that identifies its request. */
+  #requestedName: string | undefined
+  #requestNumber = 0
   #requestedMs = 0
   #valueMs = 0
 
@@ -59,39 +63,54 @@ export class Loaded<Value> {
   }
 
   load(): Promise<void> {
-    this.#pending ??= this.#load().finally(() => {
+    const name = this.#name()
+    if (name !== this.#requestedName) {
+      this.#requestedName = name
       this.#pending = undefined
-      this.#context.redraw()
-    })
+      this.failure = undefined
+      this.#drop()
+    }
+    this.#pending ??= this.#load(name)
     return this.#pending
   }
 
-  async #load(): Promise<void> {
+  async #load(name: string): Promise<void> {
     const { world, redraw } = this.#context
-    const name = this.#name()
+    const requestNumber = ++this.#requestNumber
+    const isLatest = (): boolean => requestNumber === this.#requestNumber
     this.#requestedMs = world.nowMs()
-    const cancelCached = world.after(CACHE_DELAY_MS, () => this.#showCached())
+    const cancelCached = world.after(CACHE_DELAY_MS, () => isLatest() && this.#showCached())
     const cancelLate = world.after(LATE_MS, redraw)
     try {
       const value = await this.#fetch()
+      if (!isLatest()) return
       this.value = value
       this.#valueMs = world.nowMs()
       this.isOwn = true
       this.failure = undefined
       this.#responses.set(name, { value, atMs: this.#valueMs })
     } catch (error) {
-      this.failure = asFailure(error)
-      // Do not show a cached value for a resource that is deleted or forbidden.
-      if (isTransient(this.failure)) this.#showCached()
-      else if (!this.isOwn) this.value = undefined
+      const failure = asFailure(error)
+      if (!isLatest()) return
+      this.failure = failure
+      if (isTransient(failure)) this.#showCached()
+      else this.#drop()
     } finally {
       cancelCached()
       cancelLate()
+      if (isLatest()) this.#pending = undefined
+      redraw()
     }
   }
 
+  #drop(): void {
+    this.value = undefined
+    this.isOwn = false
+  }
+
   #showCached(): void {
-    const known = this.value === undefined ? this.#readCache() : undefined
+    const isRefused = this.failure !== undefined && !isTransient(this.failure)
+    const known = this.value === undefined && !isRefused ? this.#readCache() : undefined
     if (known === undefined) return
     this.value = known.value
     this.#valueMs = known.atMs

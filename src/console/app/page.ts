@@ -1,8 +1,10 @@
 /** The interface between a view and the application shell. */
 import type { Client } from '../api/client.ts'
+import type { Access, Status } from '../api/shapes.ts'
 import type { Child } from '../dom/node.ts'
 import type { World } from '../world.ts'
 import type { Dialogs } from './dialogs.ts'
+import type { Loaded } from './loaded.ts'
 import type { Readings } from './readings.ts'
 import type { ResponseCache } from './response-cache.ts'
 import type { Route } from './route.ts'
@@ -13,6 +15,10 @@ export interface Context {
   readonly dialogs: Dialogs
   readonly readings: Readings
   readonly responses: ResponseCache
+  /** The rights of the token. A page is opened only when they are known. */
+  readonly access: Access
+  /** The status that the sidebar shows, which the shell refreshes for the admin role. */
+  readonly status: Loaded<Status>
   /** The gateway's origin, for displayed command lines. */
   readonly endpoint: string
   redraw(): void

@@ -27,7 +27,7 @@ export class RefreshScheduler {
   state: StreamState = 'connecting'
   readonly #world: World
   readonly #refresh: () => Promise<boolean>
-  readonly #follow: () => () => void
+  readonly #follow: () => (() => void) | undefined
   #stopFollowing: (() => void) | undefined
   #cancelNext: (() => void) | undefined
   #isRefreshing = false
@@ -35,24 +35,34 @@ export class RefreshScheduler {
   #isRefreshQueued = false
   #lastMs = 0
   #pollMs = POLL_MS
+  #mayFollow = false
 
   /** `refresh` refreshes the view, and returns whether operators are running. */
   constructor(client: Client, world: World, refresh: () => Promise<boolean>, changed: () => void) {
     this.#world = world
     this.#refresh = refresh
-    this.#follow = () =>
-      follow(client, world, 'events?format=sse&level=info', {
+    this.#follow = () => {
+      if (!this.#mayFollow || this.#isStopped || document.hidden) return undefined
+      return follow(client, world, 'events?format=sse&level=info', {
         take: (messages) => {
           if (messages.some(({ type }) => !REQUEST_EVENTS.has(type))) this.refreshWithin(AFTER_EVENT_MS)
         },
         state: (state) => {
+          // A broken stream is the first sign that the store has died.
+          if (this.state === 'live' && state !== 'live') this.refreshWithin(AFTER_EVENT_MS)
           this.state = state
           changed()
         },
       })
-    if (!document.hidden) this.#stopFollowing = this.#follow()
+    }
     document.addEventListener('visibilitychange', this.#visible)
     this.refreshWithin(0)
+  }
+
+  /** Only polling is used until this is called, because events require the admin role. */
+  followEvents(): void {
+    this.#mayFollow = true
+    this.#stopFollowing ??= this.#follow()
   }
 
   stop(): void {
@@ -63,6 +73,7 @@ export class RefreshScheduler {
   }
 
   refreshWithin(delayMs: number): void {
+    if (this.#isStopped) return
     if (this.#isRefreshing) {
       this.#isRefreshQueued = true
       return
@@ -74,7 +85,7 @@ export class RefreshScheduler {
   /** Browsers limit connections per host across all tabs, so a hidden tab closes its stream. */
   readonly #visible = (): void => {
     this.#stopFollowing?.()
-    this.#stopFollowing = document.hidden ? undefined : this.#follow()
+    this.#stopFollowing = this.#follow()
     if (!document.hidden) this.refreshWithin(0)
   }
 

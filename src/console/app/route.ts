@@ -23,6 +23,29 @@ function decoded(text: string): string {
   }
 }
 
+/** The state of a page that its link holds, so that it survives a reload and a return from another page. */
+export class Place {
+  readonly #route: Route
+  readonly #rename: (link: string) => void
+  #query: Readonly<Record<string, string | undefined>>
+
+  constructor(route: Route, rename: (link: string) => void) {
+    this.#route = route
+    this.#rename = rename
+    this.#query = Object.fromEntries(route.query)
+  }
+
+  get(name: string): string | undefined {
+    return this.#query[name]
+  }
+
+  /** Changes the given parameters, and removes those that are undefined. */
+  set(changes: Readonly<Record<string, string | undefined>>): void {
+    this.#query = { ...this.#query, ...changes }
+    this.#rename(link(this.#route.view, this.#route.item, this.#query))
+  }
+}
+
 /** Omits empty and undefined parameters. */
 export function link(view: string, item = '', query: Readonly<Record<string, string | undefined>> = {}): string {
   const parameters = new URLSearchParams()

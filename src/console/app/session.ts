@@ -1,47 +1,54 @@
 /** The tab's access token: requested after a 401 response, and kept until the tab closes. */
 import type { Credentials, Failure } from '../api/client.ts'
 import { type Child, h } from '../dom/node.ts'
+import { visible } from '../parts/kv/keys.ts'
 import type { World } from '../world.ts'
 import type { Dialog, Dialogs } from './dialogs.ts'
 
 const NAME = 'flotilla.token'
 
+export interface SessionListener {
+  /** The token was set or cleared. */
+  changed(): void
+  /** The gateway rejected the token, or requires one. */
+  refused(): void
+}
+
 export class Session implements Credentials {
   readonly #world: World
   readonly #dialogs: Dialogs
-  readonly #changed: () => void
-  #prompt: TokenDialog | undefined
-  /** The user dismissed the prompt, so it does not reopen automatically. */
-  #isDismissed = false
+  readonly #listener: SessionListener
+  #isRefused = false
 
-  /** `changed` is called when the token is set or cleared. */
-  constructor(world: World, dialogs: Dialogs, changed: () => void) {
+  constructor(world: World, dialogs: Dialogs, listener: SessionListener) {
     this.#world = world
     this.#dialogs = dialogs
-    this.#changed = changed
+    this.#listener = listener
+  }
+
+  /** True from a 401 response until the token changes. */
+  get isRefused(): boolean {
+    return this.#isRefused
   }
 
   get token(): string | undefined {
     return this.#world.session.getItem(NAME) ?? undefined
   }
 
+  /** Prompts only once, so that a dismissed prompt does not reopen. */
   refused(failure: Failure): void {
-    if (this.#prompt === undefined && !this.#isDismissed)
-      this.promptForToken(this.token === undefined ? undefined : failure)
+    if (this.#isRefused) return
+    this.#isRefused = true
+    this.#listener.refused()
+    this.promptForToken(this.token === undefined ? undefined : failure)
   }
 
   promptForToken(failure?: Failure): void {
     const prompt = new TokenDialog(failure, (token) => {
       this.#world.session.setItem(NAME, token)
       this.#dialogs.close(prompt)
-      this.#isDismissed = false
       this.#changed()
     })
-    prompt.closed = () => {
-      this.#prompt = undefined
-      this.#isDismissed = true
-    }
-    this.#prompt = prompt
     this.#dialogs.show(prompt)
   }
 
@@ -49,11 +56,23 @@ export class Session implements Credentials {
     this.#world.session.removeItem(NAME)
     this.#changed()
   }
+
+  #changed(): void {
+    this.#isRefused = false
+    this.#listener.changed()
+  }
+}
+
+/** Returns why the text cannot be a token. A browser would refuse to send most such characters in a header. */
+function tokenProblem(text: string): string | undefined {
+  const [character] = /[^!-~]/u.exec(text) ?? []
+  if (character === undefined) return undefined
+  const name = character === ' ' ? 'a space' : `the character ${visible(character)}`
+  return `A token cannot contain ${name}. Paste only the token, without quotes.`
 }
 
 class TokenDialog implements Dialog {
   readonly title = 'Token required'
-  closed?: () => void
   readonly #failure: Failure | undefined
   readonly #submit: (token: string) => void
   #text = ''
@@ -64,12 +83,14 @@ class TokenDialog implements Dialog {
   }
 
   render(): Child {
+    const problem = tokenProblem(this.#text.trim())
     return h(
       'form',
       {
         onsubmit: (event: Event) => {
           event.preventDefault()
-          if (this.#text.trim() !== '') this.#submit(this.#text.trim())
+          const token = this.#text.trim()
+          if (token !== '' && tokenProblem(token) === undefined) this.#submit(token)
         },
       },
       h('p', 'This gateway requires an access token. It is kept until you close this tab.'),
@@ -88,7 +109,9 @@ class TokenDialog implements Dialog {
           },
         }),
       ),
-      h('footer', h('button.primary', { type: 'submit', disabled: this.#text.trim() === '' }, 'Continue')),
+      problem !== undefined && h('p.notice.bad', { role: 'alert' }, problem),
+      // A disabled button would swallow an Enter that follows a paste within one frame.
+      h('footer', h('button.primary', { type: 'submit' }, 'Continue')),
     )
   }
 }

@@ -1,5 +1,6 @@
 /** Shared components: cards, notices, badges, timestamps and links. */
 import type { Failure } from '../api/client.ts'
+import type { Responder } from '../api/cluster.ts'
 import type { Staleness } from '../api/reads.ts'
 import type { MissingStore, Operator, Store } from '../api/shapes.ts'
 import type { Loaded } from '../app/loaded.ts'
@@ -8,7 +9,7 @@ import { type Child, h, type Properties, type VirtualNode } from '../dom/node.ts
 import { ago, clockTime, span } from './format.ts'
 import { visible } from './kv/keys.ts'
 
-export function heading(title: string, ...controls: readonly Child[]): VirtualNode {
+export function heading(title: Child, ...controls: readonly Child[]): VirtualNode {
   return h('header.head', h('h1', title), h('div.beside', controls))
 }
 
@@ -16,15 +17,25 @@ export function card(title: Child, ...content: readonly Child[]): VirtualNode {
   return h('section.card', title !== undefined && h('h2', title), content)
 }
 
-/** Renders a query's value, loading state or error. A stale value stays visible below the error. */
+/** Renders a query's value, loading state or error. A stale value stays visible below the error, in grey. */
 export function shown<Value>(loaded: Loaded<Value>, render: (value: Value) => Child): Child {
   const { value, failure, ageSeconds } = loaded
   const age = ageSeconds === undefined ? undefined : span(ageSeconds)
   return [
     failure !== undefined && failureNotice(failure, age),
     failure === undefined && age !== undefined && h('p.age', `Showing data from ${age} ago while refreshing.`),
-    value === undefined ? failure === undefined && waiting(loaded.waitedSeconds) : render(value),
+    value === undefined ? failure === undefined && waiting(loaded.waitedSeconds) : greyedIfStale(loaded, render(value)),
   ]
+}
+
+/** Adds a class instead of a wrapper, so that the elements keep their layout and focus. */
+export function greyedIfStale(loaded: Pick<Loaded<unknown>, 'ageSeconds'>, content: Child): Child {
+  if (loaded.ageSeconds === undefined) return content
+  return h('div', [content]).children.map((node) =>
+    typeof node === 'string'
+      ? node
+      : { ...node, properties: { ...node.properties, class: `${node.properties.class ?? ''} outdated` } },
+  )
 }
 
 function waiting(seconds: number | undefined): VirtualNode {
@@ -77,9 +88,20 @@ export function staleNotice({ failure, seconds }: Staleness): VirtualNode {
   )
 }
 
-/** True if the resource was not found, in which case the page should show only the error. */
-export function isUnknown({ value, failure }: Loaded<unknown>): boolean {
-  return value === undefined && failure?.status === 404
+/** True if the link names nothing that exists, in which case the page shows neither details nor actions. */
+export function isUnknown({ failure }: Loaded<unknown>): boolean {
+  return failure?.status === 404 || failure?.status === 400
+}
+
+/** The page of an item that does not exist. `view` lists the others. */
+export function unknownItem(title: string, explanation: Child, view: string): Child {
+  return [heading(title), explanation, h('p', h('a', { href: link(view) }, `All ${view}`))]
+}
+
+/** Names the process that serves the console, which a proxy may choose. */
+export function responderName(responder: Responder | undefined): Child {
+  if (responder === undefined) return 'this store'
+  return responder.store === null ? `gateway ${visible(responder.gateway)}` : ['store ', storeLink(responder.store)]
 }
 
 const STORE_TONES: Readonly<Record<Store['state'], string>> = {

@@ -1,12 +1,15 @@
 /** Downloads through fetch, because a plain link cannot send the token. */
 import { asFailure } from '../api/client.ts'
 import type { Context } from '../app/page.ts'
-import type { VirtualNode } from '../dom/node.ts'
-import { button } from './components.ts'
+import { h, type VirtualNode } from '../dom/node.ts'
 import { saveFile } from './kv/files.ts'
 
+/** Ignores the second click of a double click, which would save the file again. */
 export function downloadButton(text: string, path: string, name: string, context: Context): VirtualNode {
-  return button(text, () => void download(path, name, context))
+  const onclick = ({ detail }: MouseEvent): void => {
+    if (detail <= 1) void download(path, name, context)
+  }
+  return h('button', { type: 'button', onclick }, text)
 }
 
 async function download(path: string, name: string, context: Context): Promise<void> {

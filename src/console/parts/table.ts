@@ -1,4 +1,5 @@
 /** Sortable tables. On narrow screens, each row becomes a card labelled with the column names. */
+import type { Place } from '../app/route.ts'
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
 import type { Pager } from './pager.ts'
 
@@ -12,9 +13,28 @@ export interface Column<Row> {
   readonly isMinor?: boolean
 }
 
-export interface Sorting {
-  column: string
-  descending: boolean
+/** The order of a table, which the link holds. */
+export class Sorting {
+  readonly #place: Place
+  readonly #initial: string
+
+  /** `initial` names the column to sort by, ascending, until the user chooses one. */
+  constructor(place: Place, initial: string) {
+    this.#place = place
+    this.#initial = initial
+  }
+
+  get column(): string {
+    return this.#place.get('sort') ?? this.#initial
+  }
+
+  get descending(): boolean {
+    return this.#place.get('order') === 'descending'
+  }
+
+  choose(column: string, descending: boolean): void {
+    this.#place.set({ sort: column, order: descending ? 'descending' : undefined })
+  }
 }
 
 export interface TableOptions<Row> {
@@ -92,10 +112,7 @@ function headCell<Row>(column: Column<Row>, sorting: Sorting | undefined): Virtu
       'button.quiet',
       {
         type: 'button',
-        onclick: () => {
-          sorting.descending = isSorted ? !sorting.descending : column.isNumber === true
-          sorting.column = column.name
-        },
+        onclick: () => sorting.choose(column.name, isSorted ? !sorting.descending : column.isNumber === true),
       },
       // Put the arrow first in numeric columns, so that the heading stays right-aligned.
       column.isNumber === true ? [arrow, column.name] : [column.name, arrow],

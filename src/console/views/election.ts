@@ -1,13 +1,13 @@
 /** A sequence diagram of one election, from the events of all stores and this store's RPC log. */
-import { allStores, lastEvents } from '../api/cluster.ts'
-import type { Call, Shard } from '../api/shapes.ts'
+import { allShards, allStores, lastEvents, type Responder } from '../api/cluster.ts'
+import type { Call } from '../api/shapes.ts'
 import { Loaded } from '../app/loaded.ts'
 import type { Context, Page } from '../app/page.ts'
 import { link, type Route } from '../app/route.ts'
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
 import { Palette } from '../parts/charts/palette.ts'
 import { type Arrow, type Mark, type Sequence, sequenceOf } from '../parts/charts/sequence.ts'
-import { card, heading, shardLink, shown } from '../parts/components.ts'
+import { card, heading, responderName, shardLink, shown } from '../parts/components.ts'
 import { clockTime } from '../parts/format.ts'
 import { visible } from '../parts/kv/keys.ts'
 
@@ -20,8 +20,8 @@ export function openElection(context: Context, route: Route): Page {
   if (group === '') return noElection()
   const term = Number(route.query.get('term') ?? 0)
   const sequence = new Loaded(context, `election ${group} ${term}`, async () => {
-    const [shard, all, events, calls] = await Promise.all([
-      client.json<Shard>(`admin/shards/${encodeURIComponent(group)}`),
+    const [shards, all, events, calls] = await Promise.all([
+      allShards(client),
       // Needed for consistent store colours.
       allStores(client),
       lastEvents(client, { group, type: TYPES, limit: '1000' }),
@@ -33,12 +33,14 @@ export function openElection(context: Context, route: Route): Page {
         // Events alone are enough for a diagram.
         .catch(() => []),
     ])
-    const stores = shard.replicas.map(({ store }) => store)
+    // The records of an election outlive a shard that is merged.
+    const stores = shards.find(({ id }) => String(id) === group)?.replicas.map(({ store }) => store) ?? []
     return { drawn: sequenceOf(term, events, calls, stores), palette: new Palette(all.map(({ id }) => id)) }
   })
+  const responder = new Loaded(context, 'version', () => client.json<Responder>('version'))
   return {
     title: `Election of shard ${group}`,
-    refresh: () => (sequence.isOwn ? Promise.resolve() : sequence.load()),
+    refresh: async () => void (sequence.isOwn || (await Promise.all([sequence.load(), responder.load()]))),
     render: () => [
       heading(
         `Election of shard ${visible(group)}, term ${term}`,
@@ -52,7 +54,9 @@ export function openElection(context: Context, route: Route): Page {
         ),
         h(
           'p.muted',
-          "Shows the events of all stores, and the RPCs that this store sent. To see the winner's vote requests, open its console. ",
+          'Shows the events of all stores, and the RPCs that ',
+          responderName(responder.value),
+          " sent. To see the winner's vote requests, open its console. ",
           /^\d+$/.test(group) && shardLink(Number(group)),
         ),
       ),

@@ -1,22 +1,23 @@
 /** The live event list, with linkable filters and CSV export. */
 import { listEvents } from '../api/cluster.ts'
 import type { EventRow } from '../api/shapes.ts'
-import { Loaded } from '../app/loaded.ts'
 import type { Context, Page } from '../app/page.ts'
 import { link, type Route } from '../app/route.ts'
 import { h, type VirtualNode } from '../dom/node.ts'
 import { eventDetail, eventType, levelBadge } from '../parts/cluster/events.ts'
-import { button, card, heading, missingNotice, shardLink, shown, storeLink, timeOfDay } from '../parts/components.ts'
+import { card, heading, missingNotice, shardLink, shown, storeLink, timeOfDay } from '../parts/components.ts'
 import { downloadButton } from '../parts/download.ts'
-import { type Filter, Filters } from '../parts/filters.ts'
-import { Pager } from '../parts/pager.ts'
+import { parseEventTypes } from '../parts/filter-text.ts'
+import { FilteredLog } from '../parts/filtered-log.ts'
+import { type Filter, type Filters, SHARD, SINCE } from '../parts/filters.ts'
+import type { Pager } from '../parts/pager.ts'
 import { table } from '../parts/table.ts'
 
 const ROWS = '200'
 const CSV_ROWS = '1000'
 
 const FILTERS: readonly Filter[] = [
-  { name: 'type', label: 'Types', hint: 'leader_changed,election_won' },
+  { name: 'type', label: 'Types', hint: 'leader changed, election won', parse: parseEventTypes },
   {
     name: 'level',
     label: 'Level',
@@ -29,39 +30,21 @@ const FILTERS: readonly Filter[] = [
       ['error', 'error'],
     ],
   },
-  { name: 'group', label: 'Shard', hint: '5' },
+  SHARD,
   { name: 'peer', label: 'From or about store', hint: 's2' },
-  { name: 'since', label: 'Since', hint: '5m' },
+  SINCE,
 ]
 
 export function openEvents(context: Context, route: Route): Page {
-  let isPaused = false
-  const pager = new Pager(true)
-  const events = new Loaded(
-    context,
-    () => `events ${link('', '', filters.query)}`,
-    () => listEvents(context.client, { ...filters.query, limit: ROWS }),
-  )
-  const filters: Filters = new Filters(FILTERS, route.query, () => {
-    context.rename(link('events', '', filters.query))
-    pager.reset()
-    void events.load().then(() => events.load())
-  })
+  const log = new FilteredLog(context, route, FILTERS, (query) => listEvents(context.client, { ...query, limit: ROWS }))
+  const { filters, pager } = log
   return {
     title: 'Events',
-    refresh: async () => {
-      if (!isPaused && pager.isAtStart) await events.load()
-    },
+    refresh: () => log.refresh(),
     render: () => [
-      heading(
-        'Events',
-        button(isPaused ? 'Resume' : 'Pause', () => {
-          isPaused = !isPaused
-        }),
-        downloadButton('CSV', `events?${csvQuery(filters)}`, 'events.csv', context),
-      ),
+      heading('Events', log.pauseButton(), downloadButton('CSV', `events?${csvQuery(filters)}`, 'events.csv', context)),
       filters.render(),
-      shown(events, ({ events: rows, missing, truncated }) => [
+      shown(log.loaded, ({ events: rows, missing, truncated }) => [
         missingNotice(missing),
         card(undefined, eventTable(rows, pager, filters.query.level, context.world.nowMs())),
         truncated === true ? h('p.muted', `Only the newest ${ROWS} matching events are shown.`) : null,

@@ -52,6 +52,7 @@ class HeatmapPage implements Page {
   #dragTo: Cell | undefined
   /** The cell under the pointer. */
   #pointed: Cell | undefined
+  #isLookingUp = false
 
   constructor(context: Context, route: Route) {
     this.#context = context
@@ -268,19 +269,22 @@ class HeatmapPage implements Page {
         button('Zoom in', () => {
           this.#showWindow(closer(clamped(this.#window ?? grid.whole, grid.whole), cell, grid.whole))
         }),
-        button('Split here …', () => void this.#split(start), { disabled: start === '' }),
+        button('Split here …', () => void this.#split(start), { disabled: start === '' || this.#isLookingUp }),
       ),
     )
   }
 
   /** Opens the split dialog for the shard that contains this key. */
   async #split(start: string): Promise<void> {
+    if (this.#isLookingUp) return
+    this.#isLookingUp = true
     try {
       const { shard } = await this.#context.client.json<{ shard: Shard }>(`admin/shards/lookup?key=${start}`)
       act(this.#context, splitAction(shard, start))
     } catch (error) {
       this.#context.showToast(asFailure(error).message)
     }
+    this.#isLookingUp = false
   }
 }
 

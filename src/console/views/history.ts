@@ -2,7 +2,7 @@
 import type { History } from '../api/shapes.ts'
 import { Loaded } from '../app/loaded.ts'
 import type { Context, Page } from '../app/page.ts'
-import { link, type Route } from '../app/route.ts'
+import { Place, type Route } from '../app/route.ts'
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
 import { CHART_HEIGHT as HEIGHT, niceTop, pathOf, CHART_WIDTH as WIDTH } from '../parts/charts/chart-shape.ts'
 import { Palette } from '../parts/charts/palette.ts'
@@ -11,6 +11,7 @@ import type { Span } from '../parts/charts/time-shape.ts'
 import { card, choices, heading, missingNotice, shown, timeOfDay } from '../parts/components.ts'
 import { bytes, clockSecond, count, rate, seconds } from '../parts/format.ts'
 import { visible } from '../parts/kv/keys.ts'
+import { Pager } from '../parts/pager.ts'
 
 /** Ordered from symptoms to causes. */
 const CHARTS: readonly (readonly [figure: string, title: string, meaning: string])[] = [
@@ -44,7 +45,6 @@ const RANGES = [
 type Range = (typeof RANGES)[number]['value']
 
 const POINTS = '300'
-const MARKS_SHOWN = 100
 /** The stores' sampling interval. */
 const REFRESH_MS = 10_000
 
@@ -56,13 +56,17 @@ class HistoryPage implements Page {
   readonly title = 'History'
   readonly #context: Context
   readonly #history
+  readonly #place: Place
+  readonly #pager: Pager
   #range: Range
   #pointed: number | undefined
   #loadedMs = 0
 
   constructor(context: Context, route: Route) {
     this.#context = context
-    const requested = route.query.get('since')
+    this.#place = new Place(route, context.rename)
+    this.#pager = new Pager()
+    const requested = this.#place.get('since')
     this.#range = RANGES.find(({ value }) => value === requested)?.value ?? '1h'
     const figures = CHARTS.map(([figure]) => figure).join(',')
     this.#history = new Loaded(
@@ -88,8 +92,9 @@ class HistoryPage implements Page {
         'History',
         choices<Range>('Time', RANGES, this.#range, (range) => {
           this.#range = range
-          this.#context.rename(link('history', '', { since: range }))
-          void this.#history.load().then(() => this.#history.load())
+          this.#place.set({ since: range })
+          this.#pager.reset()
+          void this.#history.load()
         }),
       ),
       shown(this.#history, (history) => this.#charts(history)),
@@ -146,17 +151,16 @@ class HistoryPage implements Page {
   }
 
   #markList({ marks }: History): Child {
-    if (marks.length === 0) return h('p.empty', 'No elections, operators, restarts or changed settings.')
+    if (marks.length === 0)
+      return h('p.empty', 'No elections, losses of quorum, operators, restarts or changed settings.')
     const nowMs = this.#context.world.nowMs()
-    const latest = marks.slice(-MARKS_SHOWN).reverse()
+    const latest = this.#pager.cut(marks.toReversed())
     return [
       h(
         'ul.rows.marks',
-        latest.map(({ ts, type, store, text }) =>
-          h('li', { key: `${ts} ${type} ${store} ${text}` }, timeOfDay(ts, nowMs), h('span.what', visible(text))),
-        ),
+        latest.map(({ ts, text }) => h('li', timeOfDay(ts, nowMs), h('span.what', visible(text)))),
       ),
-      marks.length > latest.length && h('p.muted', `and ${marks.length - latest.length} earlier`),
+      this.#pager.controls(marks.length),
     ]
   }
 }
@@ -253,8 +257,9 @@ function chart(options: Chart): VirtualNode {
   )
 }
 
+/** The last step may not be sampled yet. An older value would pass for the present one. */
 function lastOf(values: readonly (number | null)[]): number | null {
-  return [...values].reverse().find((value) => value !== null) ?? null
+  return values.at(-1) ?? values.at(-2) ?? null
 }
 
 function stepAt(event: PointerEvent, steps: number): number {

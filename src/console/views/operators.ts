@@ -3,7 +3,7 @@ import { allOperators } from '../api/cluster.ts'
 import type { Operator, OperatorStep, Scheduler } from '../api/shapes.ts'
 import { Loaded } from '../app/loaded.ts'
 import type { Context, Page } from '../app/page.ts'
-import { link, type Route } from '../app/route.ts'
+import { link, Place, type Route } from '../app/route.ts'
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
 import { type Action, act } from '../parts/actions/action.ts'
 import { timeAxis } from '../parts/charts/time-axis.ts'
@@ -24,10 +24,12 @@ import {
   choices,
   facts,
   heading,
+  isUnknown,
   operatorState,
   shown,
   timeOfDay,
   timestampNode,
+  unknownItem,
 } from '../parts/components.ts'
 import { visible } from '../parts/kv/keys.ts'
 import { Pager } from '../parts/pager.ts'
@@ -43,8 +45,8 @@ type Form = 'bars' | 'table'
 export function openOperators(context: Context, route: Route): Page {
   const { client } = context
   const pager = new Pager()
-  const opened = new Set<string>()
-  let form: Form = route.query.get('as') === 'table' ? 'table' : 'bars'
+  const place = new Place(route, context.rename)
+  const form = (): Form => (place.get('as') === 'table' ? 'table' : 'bars')
   const operators = new Loaded(context, 'operators', () => allOperators(client))
   const schedulers = new Loaded(context, 'schedulers', async () => {
     return (await client.json<{ schedulers: readonly Scheduler[] }>('admin/schedulers')).schedulers
@@ -63,20 +65,17 @@ export function openOperators(context: Context, route: Route): Page {
             { value: 'bars', label: 'Timeline' },
             { value: 'table', label: 'Table' },
           ],
-          form,
-          (chosen) => {
-            form = chosen
-            context.rename(link('operators', '', { as: form === 'table' ? form : undefined }))
-          },
+          form(),
+          (chosen) => place.set({ as: chosen === 'table' ? chosen : undefined }),
         ),
         button('Rebalance now …', () => act(context, rebalanceAction())),
       ),
       card(
         undefined,
         shown(operators, (all) =>
-          form === 'table'
+          form() === 'table'
             ? operatorTable(all, pager, context)
-            : [operatorBars(pager.cut(all), opened, context.world.nowMs()), pager.controls(all.length)],
+            : [operatorBars(pager.cut(all), place, context.world.nowMs()), pager.controls(all.length)],
         ),
       ),
       card(
@@ -151,14 +150,21 @@ export function openOperator(context: Context, route: Route): Page {
   return {
     title: `Operator ${route.item}`,
     refresh: () => operator.load(),
-    render: () => [
-      heading(
-        `Operator ${visible(route.item)}`,
-        operator.value?.state === 'running' &&
-          button('Cancel …', () => operator.value !== undefined && act(context, cancelAction(operator.value))),
-      ),
-      shown(operator, (found) => operatorCards(found, context)),
-    ],
+    render: () =>
+      isUnknown(operator)
+        ? unknownItem(
+            `Operator ${visible(route.item)}`,
+            shown(operator, () => null),
+            'operators',
+          )
+        : [
+            heading(
+              `Operator ${visible(route.item)}`,
+              operator.value?.state === 'running' &&
+                button('Cancel …', () => operator.value !== undefined && act(context, cancelAction(operator.value))),
+            ),
+            shown(operator, (found) => operatorCards(found, context)),
+          ],
   }
 }
 
@@ -266,9 +272,9 @@ function operatorSpan({ createdAt, endedAt }: Operator, nowMs: number): Span {
 
 /**
  * A timeline with one bar per operator. Expanding a bar shows its steps on their own scale, because a step can be a
- * tiny fraction of the timeline. `opened` holds the ids of the expanded operators, and is updated on click.
+ * tiny fraction of the timeline. The link holds the ids of the expanded operators.
  */
-function operatorBars(operators: readonly Operator[], opened: Set<string>, nowMs: number): Child {
+function operatorBars(operators: readonly Operator[], place: Place, nowMs: number): Child {
   if (operators.length === 0) return h('p.empty', 'No recent operators.')
   const whole = spanOf(operators, nowMs)
   return h(
@@ -276,15 +282,16 @@ function operatorBars(operators: readonly Operator[], opened: Set<string>, nowMs
     h(
       'ul',
       { 'aria-label': 'Operators over time' },
-      operators.map((operator) => row(operator, whole, opened, nowMs)),
+      operators.map((operator) => row(operator, whole, place, nowMs)),
     ),
     timeAxis(whole),
     h('p.muted.zone', 'UTC'),
   )
 }
 
-function row(operator: Operator, whole: Span, opened: Set<string>, nowMs: number): VirtualNode {
+function row(operator: Operator, whole: Span, place: Place, nowMs: number): VirtualNode {
   const id = operator.id ?? ''
+  const opened = new Set(place.get('open')?.match(/[^,]+/g))
   const isOpen = opened.has(id)
   const own = operatorSpan(operator, nowMs)
   return h(
@@ -300,6 +307,7 @@ function row(operator: Operator, whole: Span, opened: Set<string>, nowMs: number
         title: isOpen ? 'Hide steps' : 'Show steps',
         onclick: () => {
           if (!opened.delete(id)) opened.add(id)
+          place.set({ open: [...opened].join() })
         },
       },
       ticksOf(whole).map(({ atMs, percent }) => h('i.line', { key: atMs, style: { left: `${percent}%` } })),

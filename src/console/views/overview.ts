@@ -1,21 +1,22 @@
 /** The overview: health, key metrics, the key space, stores, operators and recent events. */
-import { allOperators, allShards, allStores, lastEvents } from '../api/cluster.ts'
+import { allOperators, allShards, allStores, lastEvents, type Responder } from '../api/cluster.ts'
 import { type Histogram, quantile, requestHistogram, since } from '../api/latency.ts'
 import type { History, Shard, Status, Store } from '../api/shapes.ts'
 import { clusterState } from '../app/cluster-state.ts'
 import { Loaded } from '../app/loaded.ts'
 import type { Context, Page } from '../app/page.ts'
-import type { Reading } from '../app/readings.ts'
+import { GAP_MS, type Reading } from '../app/readings.ts'
 import { link } from '../app/route.ts'
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
 import { paletteOf } from '../parts/charts/palette.ts'
+import { sparkline } from '../parts/charts/sparkline.ts'
 import { strip } from '../parts/charts/strip.ts'
 import { recentActivity } from '../parts/cluster/activity.ts'
 import { activityList } from '../parts/cluster/events.ts'
 import { diskText, known, lastSize, total, upOrSilent } from '../parts/cluster/known.ts'
 import { movementCard } from '../parts/cluster/movements.ts'
 import { operatorList } from '../parts/cluster/operators.ts'
-import { card, heading, shown, storeLink, storeState, withCommands } from '../parts/components.ts'
+import { card, greyedIfStale, heading, shown, storeLink, storeState, withCommands } from '../parts/components.ts'
 import { bytes, count, plural, rate, seconds, span } from '../parts/format.ts'
 import { visible } from '../parts/kv/keys.ts'
 
@@ -27,12 +28,6 @@ const OPERATORS_SHOWN = 5
 const NO_BACKUP_AGE_SECONDS = 30 * 86_400
 
 const SINCE = '10m'
-
-const WIDTH = 160
-const HEIGHT = 36
-const SHOWN_MS_MAX = 5 * 60_000
-/** A minimum time span, so that two early samples do not fill the whole width. */
-const SHOWN_MS_MIN = 30_000
 
 const SHARDS_SHOWN = 20
 
@@ -62,7 +57,7 @@ class Overview implements Page {
   constructor(context: Context) {
     this.#context = context
     const { client } = context
-    this.#status = new Loaded(context, 'status', () => client.json<Status>('admin/status'))
+    this.#status = context.status
     this.#stores = new Loaded(context, 'stores', () => allStores(client))
     this.#shards = new Loaded(context, 'shards', () => allShards(client))
     this.#operators = new Loaded(context, 'operators', () => allOperators(client))
@@ -72,9 +67,7 @@ class Overview implements Page {
   }
 
   async refresh(): Promise<void> {
-    if (!this.#context.readings.isBackfillRequested) void backfillCurves(this.#context)
     await Promise.all([
-      this.#status.load(),
       this.#stores.load(),
       this.#shards.load(),
       this.#operators.load(),
@@ -84,6 +77,8 @@ class Overview implements Page {
     const nowMs = this.#context.world.nowMs()
     if (this.#stores.value === undefined || this.#stores.ageSeconds !== undefined) return
     const { reads, writes } = totalLoad(this.#stores.value)
+    const lastMs = this.#context.readings.of('reads').at(-1)?.atMs ?? 0
+    if (nowMs - lastMs > GAP_MS) void backfillCurves(this.#context)
     this.#context.readings.add('reads', nowMs, reads)
     this.#context.readings.add('writes', nowMs, writes)
   }
@@ -108,17 +103,19 @@ class Overview implements Page {
   render(): Child {
     return [
       heading('Overview'),
-      shown(this.#status, (status) => statusSummary(status)),
-      differencesCard(this.#status.value?.consistency),
-      movementCard(this.#status.value?.movements ?? []),
-      this.#figures(),
+      shown(this.#status, (status) => statusSummary(status, this.#status.ageSeconds)),
+      greyedIfStale(this.#status, [
+        differencesCard(this.#status.value?.consistency),
+        movementCard(this.#status.value?.movements ?? []),
+      ]),
+      greyedIfStale(this.#stores, this.#figures()),
       this.#keySpace(),
       h(
         'div.columns',
         card(
           'Stores',
           shown(this.#stores, (stores) => this.#storeRows(stores)),
-          zoneSummary(this.#stores.value ?? []),
+          greyedIfStale(this.#stores, zoneSummary(this.#stores.value ?? [])),
           h('p.muted', 'The counts include the placement group.'),
         ),
         card(
@@ -153,13 +150,13 @@ class Overview implements Page {
         'Reads',
         stores === undefined ? '–' : rate(reads),
         scope,
-        curve(readings.of('reads'), this.#nowMs, 'Reads per second, in keys or units of 4 KiB'),
+        sparkline(readings.of('reads'), this.#nowMs, 'Reads per second, in keys or units of 4 KiB'),
       ),
       figure(
         'Writes',
         stores === undefined ? '–' : rate(writes),
         scope,
-        curve(readings.of('writes'), this.#nowMs, 'Writes per second, in keys or units of 4 KiB'),
+        sparkline(readings.of('writes'), this.#nowMs, 'Writes per second, in keys or units of 4 KiB'),
       ),
       figure(
         'Latency, p99',
@@ -169,7 +166,7 @@ class Overview implements Page {
             ? 'no recent requests at this gateway'
             : 'not measured here'
           : `p50 ${seconds(latency.p50)}, at this gateway`,
-        curve(readings.of('p99'), this.#nowMs, 'Latency'),
+        sparkline(readings.of('p99'), this.#nowMs, 'Latency'),
       ),
       shards === undefined ? figure('Data', '–', 'unknown') : dataFigure(shards),
       restorePointFigure(this.#status),
@@ -211,16 +208,16 @@ class Overview implements Page {
   }
 }
 
-function statusSummary(status: Status): VirtualNode {
+function statusSummary(status: Status, ageSeconds: number | undefined): VirtualNode {
   const { shards, operators, placement } = status
-  const [tone] = clusterState(status)
+  const [tone, words] = clusterState(status, ageSeconds)
   return h(
     'div.sentence',
     { class: tone, role: 'status' },
     h('span.dot', { class: tone }),
     h(
       'div',
-      h('p', h('b', capitalized(visible(status.health)), '.')),
+      h('p', h('b', visible(status.health).replace(/^\w+(?=:)/, words), '.')),
       status.next !== null && h('p.next', withCommands(status.next)),
       (status.findings ?? []).map(({ severity, code, message, advice }) =>
         h(
@@ -302,31 +299,22 @@ function totalLoad(stores: readonly Store[]): { readonly reads: number; readonly
   }
 }
 
-function capitalized(text: string): string {
-  return text.charAt(0).toUpperCase() + text.slice(1)
-}
-
-/**
- * Backfills the overview's sparklines from the metric history.
- *
- * If no history is available, the sparklines start empty.
- */
+/** Fills the sparklines for the time before the overview was opened. Without a metric history, the gap remains. */
 async function backfillCurves({ client, readings, redraw }: Context): Promise<void> {
-  readings.isBackfillRequested = true
   const fetchHistory = (query: string): Promise<History> =>
     client.json<History>(`admin/history?since=${SINCE}&${query}`)
   try {
-    const { store } = await client.json<{ readonly store: string }>('version')
+    const { store } = await client.json<Responder>('version')
     const [all, own] = await Promise.all([
       fetchHistory('figures=reads,proposals'),
-      fetchHistory(`figures=read_p99,write_p99&store=${encodeURIComponent(store)}`),
+      store !== null && fetchHistory(`figures=read_p99,write_p99&store=${encodeURIComponent(store)}`),
     ])
-    readings.begin('reads', joined(all, ['reads'], sum))
-    readings.begin('writes', joined(all, ['proposals'], sum))
-    readings.begin('p99', joined(own, ['read_p99', 'write_p99'], highest))
+    readings.fill('reads', joined(all, ['reads'], sum))
+    readings.fill('writes', joined(all, ['proposals'], sum))
+    if (own !== false) readings.fill('p99', joined(own, ['read_p99', 'write_p99'], highest))
     redraw()
   } catch {
-    // The gateway keeps no history, or the token lacks access.
+    // The gateway keeps no history, or is unreachable.
   }
 }
 
@@ -351,29 +339,6 @@ function sum(values: readonly number[]): number {
 
 function highest(values: readonly number[]): number {
   return Math.max(...values)
-}
-
-/** A sparkline of the last few minutes. */
-function curve(readings: readonly Reading[], nowMs: number, text: string): VirtualNode {
-  const recent = readings.filter(({ atMs }) => atMs >= nowMs - SHOWN_MS_MAX)
-  const shownMs = Math.max(SHOWN_MS_MIN, nowMs - (recent[0]?.atMs ?? nowMs))
-  const highest = Math.max(...recent.map(({ value }) => value), Number.MIN_VALUE)
-  const points = recent.map(({ atMs, value }) => {
-    const x = WIDTH * (1 - (nowMs - atMs) / shownMs)
-    const y = HEIGHT - 2 - (HEIGHT - 6) * (value / highest)
-    return `${x.toFixed(1)},${y.toFixed(1)}`
-  })
-  const [first] = points
-  const area =
-    first === undefined
-      ? ''
-      : `M${first.split(',')[0]},${HEIGHT} L${points.join(' L')} L${points.at(-1)?.split(',')[0]},${HEIGHT} Z`
-  return h(
-    'svg.curve',
-    { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: 'none', role: 'img', 'aria-label': text },
-    h('path.area', { d: area }),
-    h('polyline', { points: points.join(' ') }),
-  )
 }
 
 /** The results of the replica comparisons. */

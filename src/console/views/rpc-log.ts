@@ -1,15 +1,27 @@
 /** This store's RPC log, with filters, statistics and CSV export. */
+import type { Responder } from '../api/cluster.ts'
 import type { Call } from '../api/shapes.ts'
 import { Loaded } from '../app/loaded.ts'
 import type { Context, Page } from '../app/page.ts'
-import { link, type Route } from '../app/route.ts'
+import type { Route } from '../app/route.ts'
 import { h, type VirtualNode } from '../dom/node.ts'
-import { badge, button, card, facts, heading, shardLink, shown, storeLink, timeOfDay } from '../parts/components.ts'
+import {
+  badge,
+  card,
+  facts,
+  heading,
+  responderName,
+  shardLink,
+  shown,
+  storeLink,
+  timeOfDay,
+} from '../parts/components.ts'
 import { downloadButton } from '../parts/download.ts'
-import { type Filter, Filters } from '../parts/filters.ts'
+import { FilteredLog } from '../parts/filtered-log.ts'
+import { type Filter, SHARD, SINCE } from '../parts/filters.ts'
 import { bytes, seconds } from '../parts/format.ts'
 import { visible } from '../parts/kv/keys.ts'
-import { Pager } from '../parts/pager.ts'
+import type { Pager } from '../parts/pager.ts'
 import { table } from '../parts/table.ts'
 
 const ROWS = '1000'
@@ -23,9 +35,9 @@ const FILTERS: readonly Filter[] = [
       type === '' ? 'all' : type,
     ]),
   },
-  { name: 'group', label: 'Shard', hint: '5' },
+  SHARD,
   { name: 'peer', label: 'Store', hint: 's2' },
-  { name: 'since', label: 'Since', hint: '5m' },
+  SINCE,
   {
     name: 'heartbeats',
     label: 'Heartbeats',
@@ -37,38 +49,25 @@ const FILTERS: readonly Filter[] = [
 ]
 
 export function openRpcLog(context: Context, route: Route): Page {
-  let isPaused = false
-  const pager = new Pager(true)
   const { client } = context
-  const calls = new Loaded(
-    context,
-    () => `calls ${link('', '', filters.query)}`,
-    async () => {
-      const query = new URLSearchParams({ ...filters.query, limit: ROWS }).toString()
-      return (await client.json<{ calls: readonly Call[] }>(`rpc-log?${query}`)).calls
-    },
-  )
-  const filters: Filters = new Filters(FILTERS, route.query, () => {
-    context.rename(link('rpc', '', filters.query))
-    pager.reset()
-    void calls.load().then(() => calls.load())
+  const responder = new Loaded(context, 'version', () => client.json<Responder>('version'))
+  const log = new FilteredLog(context, route, FILTERS, async (filters) => {
+    const query = new URLSearchParams({ ...filters, limit: ROWS })
+    return (await client.json<{ calls: readonly Call[] }>(`rpc-log?${query}`)).calls
   })
+  const { filters, pager } = log
   const csvQuery = (): string => new URLSearchParams({ ...filters.query, format: 'csv', limit: ROWS }).toString()
   return {
     title: 'RPC log',
-    refresh: async () => {
-      if (!isPaused && pager.isAtStart) await calls.load()
-    },
+    refresh: async () => void (await Promise.all([log.refresh(), responder.load()])),
     render: () => [
       heading(
-        'RPC log of this store',
-        button(isPaused ? 'Resume' : 'Pause', () => {
-          isPaused = !isPaused
-        }),
+        ['RPC log of ', responderName(responder.value)],
+        log.pauseButton(),
         downloadButton('CSV', `rpc-log?${csvQuery()}`, 'rpc-log.csv', context),
       ),
       filters.render(),
-      shown(calls, (all) => [
+      shown(log.loaded, (all) => [
         card(undefined, summary(all)),
         card(undefined, callTable(all, pager, context.world.nowMs())),
       ]),

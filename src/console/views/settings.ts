@@ -1,26 +1,16 @@
 /** This store's effective configuration, with editing of dynamic settings. */
+import type { Responder } from '../api/cluster.ts'
 import type { Setting } from '../api/shapes.ts'
 import { Loaded } from '../app/loaded.ts'
 import type { Context, Page } from '../app/page.ts'
 import { link, type Route } from '../app/route.ts'
 import { type Child, h } from '../dom/node.ts'
 import { type Action, act } from '../parts/actions/action.ts'
-import { badge, button, card, heading, shown, textOf } from '../parts/components.ts'
+import { separated } from '../parts/actions/command.ts'
+import { badge, button, card, heading, responderName, shown, textOf } from '../parts/components.ts'
 import { visible } from '../parts/kv/keys.ts'
+import { settingText, settingValue } from '../parts/setting-text.ts'
 import { table } from '../parts/table.ts'
-
-const UNITS: Readonly<Record<string, readonly (readonly [name: string, factor: number])[]>> = {
-  bytes: [
-    ['GiB', 1024 ** 3],
-    ['MiB', 1024 ** 2],
-    ['KiB', 1024],
-  ],
-  ms: [
-    ['h', 3_600_000],
-    ['m', 60_000],
-    ['s', 1000],
-  ],
-}
 
 type Row = readonly [name: string, setting: Setting]
 
@@ -29,9 +19,10 @@ export function openSettings(context: Context, route: Route): Page {
   const settings = new Loaded(context, 'settings', () =>
     context.client.json<Readonly<Record<string, Setting>>>('admin/config'),
   )
+  const responder = new Loaded(context, 'version', () => context.client.json<Responder>('version'))
   return {
     title: 'Settings',
-    refresh: () => settings.load(),
+    refresh: async () => void (await Promise.all([settings.load(), responder.load()])),
     render: () => [
       heading(
         'Settings',
@@ -48,10 +39,15 @@ export function openSettings(context: Context, route: Route): Page {
         }),
       ),
       shown(settings, (all) => {
-        const rows = Object.entries(all).filter(([name]) => name.toLowerCase().includes(filter.toLowerCase()))
+        const rows = Object.entries(all).filter(([name]) => name.toLowerCase().includes(filter.trim().toLowerCase()))
         return card(
           undefined,
-          h('p.muted', 'The effective settings of this store. Changes apply to the whole cluster immediately.'),
+          h(
+            'p.muted',
+            'The effective settings of ',
+            responderName(responder.value),
+            '. Changes apply to the whole cluster immediately.',
+          ),
           settingTable(rows, () => void settings.load(), context),
         )
       }),
@@ -63,7 +59,7 @@ function settingTable(rows: readonly Row[], changed: () => void, context: Contex
   return table<Row>(
     [
       { name: 'Setting', cell: ([name]) => h('code', visible(name)) },
-      { name: 'Value', cell: ([name, { value, unit }]) => h('code.setting', visible(settingText(name, value, unit))) },
+      { name: 'Value', cell: ([, { value, unit }]) => h('code.setting', visible(settingText(value, unit))) },
       {
         name: 'From',
         cell: ([, { source }]) =>
@@ -71,8 +67,8 @@ function settingTable(rows: readonly Row[], changed: () => void, context: Contex
       },
       {
         name: 'Default',
-        cell: ([name, { source, default: usual, unit }]) =>
-          h('span.muted', source === 'default' ? 'same' : visible(settingText(name, usual, unit))),
+        cell: ([, { source, default: usual, unit }]) =>
+          h('span.muted', source === 'default' ? 'same' : visible(settingText(usual, unit))),
       },
       {
         name: '',
@@ -87,22 +83,13 @@ function settingTable(rows: readonly Row[], changed: () => void, context: Contex
   )
 }
 
-/** Formats sizes and durations in the largest exact unit. Settings whose names end in `Ms` stay plain numbers. */
-function settingText(name: string, value: unknown, unit: string | undefined): string {
-  if (typeof value === 'string') return value
-  const plain = JSON.stringify(value) ?? ''
-  if (typeof value !== 'number' || value <= 0 || unit === undefined || name.endsWith('Ms')) return plain
-  const [word, factor] = UNITS[unit]?.find(([, each]) => value % each === 0) ?? []
-  return word === undefined || factor === undefined ? plain : `${value / factor}${word}`
-}
-
 /** Changes a cluster-wide setting. Values use configuration file syntax, and the gateway validates them. */
 function settingAction(name: string, setting: Setting, changed: () => void): Action {
   return {
     title: `Change ${name}`,
     about: [
       'Applies to all stores immediately, and persists across restarts. Default: ',
-      h('code', settingText(name, setting.default, setting.unit)),
+      h('code', visible(settingText(setting.default, setting.unit))),
       '.',
     ],
     verb: 'Change',
@@ -111,7 +98,7 @@ function settingAction(name: string, setting: Setting, changed: () => void): Act
         kind: 'text',
         name: 'value',
         label: "Value (null restores each store's startup value)",
-        initial: settingText(name, setting.value, setting.unit),
+        initial: settingText(setting.value, setting.unit),
       },
     ],
     plan: ({ value = '' }) => {
@@ -119,8 +106,8 @@ function settingAction(name: string, setting: Setting, changed: () => void): Act
       return {
         method: 'PATCH',
         path: 'admin/config',
-        json: nested(name.split('.'), typed(value.trim())),
-        command: ['config', 'set', name, value.trim()],
+        json: nested(name.split('.'), settingValue(value.trim(), setting)),
+        command: ['config', 'set', ...separated([name, value.trim()])],
       }
     },
     preview: (response) => previewOf(response as Readonly<Record<string, Setting>>),
@@ -131,26 +118,17 @@ function settingAction(name: string, setting: Setting, changed: () => void): Act
 function previewOf(settings: Readonly<Record<string, Setting>>): Child {
   const rows = Object.entries(settings)
   if (rows.length === 0) return h('p.muted', 'The setting is unchanged.')
-  return rows.map(([name, { value, source, unit }]) =>
+  return rows.map(([name, { value, source, unit, warning }]) =>
     h(
       'p',
       { key: name },
       h('code', visible(name)),
       ' becomes ',
-      h('code', visible(settingText(name, value, unit))),
+      h('code', visible(settingText(value, unit))),
       `, from ${source}`,
+      warning !== undefined && [h('br'), h('b', 'Warning: '), visible(warning)],
     ),
   )
-}
-
-/** Parses JSON if possible, and otherwise keeps the string. */
-function typed(text: string): unknown {
-  try {
-    return JSON.parse(text)
-  } catch {
-    // Text such as 64MiB.
-    return text
-  }
 }
 
 function nested([first = '', ...rest]: readonly string[], value: unknown): Readonly<Record<string, unknown>> {

@@ -1,71 +1,65 @@
 /** The shard map: the key space strip, lookup by key, and a table of all shards. */
 
-import { asFailure, type Failure } from '../api/client.ts'
 import { allOperators, allShards, allStores } from '../api/cluster.ts'
 import type { Shard } from '../api/shapes.ts'
 import { Loaded } from '../app/loaded.ts'
 import type { Context, Page } from '../app/page.ts'
-import { link, type Route } from '../app/route.ts'
+import { link, Place, type Route } from '../app/route.ts'
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
 import { type Palette, paletteOf } from '../parts/charts/palette.ts'
-import { strip } from '../parts/charts/strip.ts'
+import { startOf, strip } from '../parts/charts/strip.ts'
 import { known, lastSize, rank, shardSize } from '../parts/cluster/known.ts'
 import { card, failureNotice, heading, shown, storeLink, textOf } from '../parts/components.ts'
 import { bytes, count, plural, rate } from '../parts/format.ts'
 import { boundText, percentText, utf8Bytes } from '../parts/kv/keys.ts'
 import { Pager } from '../parts/pager.ts'
-import { type Column, type Sorting, table } from '../parts/table.ts'
+import { type Column, Sorting, table } from '../parts/table.ts'
 
 export function openShardMap(context: Context, route: Route): Page {
-  return new ShardMapPage(context, route.query.get('key') ?? '')
+  return new ShardMapPage(context, new Place(route, context.rename))
 }
 
 class ShardMapPage implements Page {
   readonly title = 'Shard map'
-  readonly #context: Context
+  readonly #place: Place
   readonly #shards
   readonly #operators
   readonly #stores
-  readonly #pager = new Pager()
-  readonly #sorting: Sorting = { column: 'Keys from', descending: false }
+  readonly #lookup
+  readonly #pager
+  readonly #sorting
+  /** The text in the field. The link holds the key that was submitted. */
   #key: string
-  #found: number | undefined
-  #failure: Failure | undefined
 
-  constructor(context: Context, key: string) {
-    this.#context = context
-    this.#key = key
+  constructor(context: Context, place: Place) {
+    this.#place = place
+    this.#pager = new Pager()
+    this.#sorting = new Sorting(place, 'Keys from')
+    this.#key = place.get('key') ?? ''
     const { client } = context
     this.#shards = new Loaded(context, 'shards', () => allShards(client))
     this.#operators = new Loaded(context, 'operators', () => allOperators(client))
     // Needed for consistent store colours.
     this.#stores = new Loaded(context, 'stores', () => allStores(client))
-    if (key !== '') void this.#lookUp()
+    const path = (): string => `admin/shards/lookup?key=${percentText(keyOf(place.get('key') ?? ''))}`
+    this.#lookup = new Loaded(context, path, async () =>
+      place.get('key') ? (await client.json<{ shard: Shard }>(path())).shard.id : undefined,
+    )
   }
 
+  get #found(): number | undefined {
+    return this.#lookup.value
+  }
+
+  /** Repeats the lookup, because a split or merge changes its result. */
   async refresh(): Promise<void> {
-    await Promise.all([this.#shards.load(), this.#operators.load(), this.#stores.load()])
-  }
-
-  async #lookUp(): Promise<void> {
-    this.#found = undefined
-    this.#failure = undefined
-    this.#context.rename(link('shards', '', { key: this.#key }))
-    if (this.#key !== '') {
-      try {
-        const path = `admin/shards/lookup?key=${percentText(utf8Bytes(this.#key))}`
-        this.#found = (await this.#context.client.json<{ shard: Shard }>(path)).shard.id
-      } catch (error) {
-        this.#failure = asFailure(error)
-      }
-    }
-    this.#context.redraw()
+    await Promise.all([this.#shards.load(), this.#operators.load(), this.#stores.load(), this.#lookup.load()])
   }
 
   render(): Child {
     return [
       heading('Shard map', this.#search()),
-      this.#failure !== undefined && failureNotice(this.#failure),
+      this.#lookup.failure !== undefined && failureNotice(this.#lookup.failure),
       shown(this.#shards, (shards) => {
         const palette = paletteOf(this.#stores.value, shards)
         const operators = this.#operators.value ?? []
@@ -99,7 +93,8 @@ class ShardMapPage implements Page {
       {
         onsubmit: (event: Event) => {
           event.preventDefault()
-          void this.#lookUp()
+          this.#place.set({ key: this.#key })
+          void this.#lookup.load()
         },
       },
       h('input', {
@@ -113,7 +108,9 @@ class ShardMapPage implements Page {
         },
       }),
       h('button', { type: 'submit' }, 'Find'),
-      this.#found !== undefined && h('a.found', { href: link('shards', String(this.#found)) }, `shard ${this.#found}`),
+      this.#found !== undefined &&
+        this.#key === this.#place.get('key') &&
+        h('a.found', { href: link('shards', String(this.#found)) }, `shard ${this.#found}`),
     )
   }
 
@@ -128,6 +125,17 @@ class ShardMapPage implements Page {
   }
 }
 
+/** Reads the escapes with which the table displays keys. */
+function keyOf(text: string): Uint8Array {
+  const parts = text.matchAll(/\\x([0-9a-f]{2})|\\u\{((?:10|[0-9a-f])?[0-9a-f]{1,4})\}|./gsu)
+  return Uint8Array.from(
+    [...parts].flatMap(([character, byte, code]) => {
+      if (byte !== undefined) return [Number.parseInt(byte, 16)]
+      return [...utf8Bytes(code === undefined ? character : String.fromCodePoint(Number.parseInt(code, 16)))]
+    }),
+  )
+}
+
 function columns(palette: Palette): readonly Column<Shard>[] {
   return [
     { name: 'Shard', cell: ({ id }) => h('a', { href: link('shards', String(id)) }, String(id)), sort: ({ id }) => id },
@@ -136,7 +144,7 @@ function columns(palette: Palette): readonly Column<Shard>[] {
       cell: (shard) =>
         shard.kind === 'placement' ? h('span.muted', 'placement driver') : h('code', boundText(shard.start, 'lowest')),
       // The placement group sorts first.
-      sort: (shard) => (shard.kind === 'placement' ? '' : ` ${shard.start ?? ''}`),
+      sort: (shard) => (shard.kind === 'placement' ? '' : ` ${startOf(shard)}`),
     },
     {
       name: 'Leader',

@@ -22,8 +22,20 @@ import { decisionList } from '../parts/cluster/decisions.ts'
 import { shardEventList } from '../parts/cluster/events.ts'
 import { known, shardSize } from '../parts/cluster/known.ts'
 import { entriesBehind, lagCell } from '../parts/cluster/lag.ts'
+import { mergedInto } from '../parts/cluster/merges.ts'
 import { operatorList } from '../parts/cluster/operators.ts'
-import { badge, button, card, facts, heading, isUnknown, shown, storeLink } from '../parts/components.ts'
+import {
+  badge,
+  button,
+  card,
+  facts,
+  heading,
+  isUnknown,
+  shardLink,
+  shown,
+  storeLink,
+  unknownItem,
+} from '../parts/components.ts'
 import { bytes, count, rate } from '../parts/format.ts'
 import { boundText, visible } from '../parts/kv/keys.ts'
 import { table } from '../parts/table.ts'
@@ -74,7 +86,18 @@ class ShardPage implements Page {
     this.#replicas = new Loaded(context, `replicas ${id}`, () => loadReplicas(client, this.#shard.value))
   }
 
+  get #successor(): number | undefined {
+    if (!isUnknown(this.#shard)) return undefined
+    return mergedInto(Number(this.#id), this.#operators.value ?? [], this.#events.value ?? [])
+  }
+
   async refresh(): Promise<void> {
+    // Shard ids are not reused. An unknown shard may be one that this gateway has yet to hear of.
+    if (this.#successor !== undefined) return
+    if (isUnknown(this.#shard)) {
+      await Promise.all([this.#shard.load(), this.#operators.load(), this.#events.load()])
+      return
+    }
     await Promise.all([
       this.#shard.load().then(() => this.#loadReplicaDetails()),
       this.#shards.load(),
@@ -99,8 +122,18 @@ class ShardPage implements Page {
     const palette = paletteOf(this.#stores.value, shard === undefined ? [] : [shard])
     const nowMs = this.#context.world.nowMs()
     if (isUnknown(this.#shard)) {
-      const backLink = h('p', h('a', { href: link('shards') }, 'All shards'))
-      return [heading(`Shard ${visible(this.#id)}`), shown(this.#shard, () => null), backLink]
+      const successor = this.#successor
+      const explanation =
+        successor === undefined
+          ? shown(this.#shard, () => null)
+          : h(
+              'p.notice',
+              { role: 'status' },
+              'This shard was merged into ',
+              shardLink(successor),
+              ', which took over its keys.',
+            )
+      return unknownItem(`Shard ${visible(this.#id)}`, explanation, 'shards')
     }
     return [
       heading(`Shard ${visible(this.#id)}`, shard !== undefined && this.#buttons(shard)),

@@ -1,23 +1,23 @@
 /** The slow-request log of all stores, with latency breakdowns. */
 import type { MissingStore, SlowRequest } from '../api/shapes.ts'
-import { Loaded } from '../app/loaded.ts'
 import type { Context, Page } from '../app/page.ts'
-import { link, type Route } from '../app/route.ts'
+import type { Route } from '../app/route.ts'
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
 import { card, heading, missingNotice, shardLink, shown, storeLink, timeOfDay } from '../parts/components.ts'
 import { downloadButton } from '../parts/download.ts'
-import { type Filter, Filters } from '../parts/filters.ts'
+import { FilteredLog } from '../parts/filtered-log.ts'
+import { type Filter, SHARD, SINCE } from '../parts/filters.ts'
 import { seconds } from '../parts/format.ts'
 import { visible } from '../parts/kv/keys.ts'
-import { Pager } from '../parts/pager.ts'
-import { type Sorting, table } from '../parts/table.ts'
+import type { Pager } from '../parts/pager.ts'
+import { Sorting, table } from '../parts/table.ts'
 
 const ROWS = '200'
 const CSV_ROWS = '1000'
 
 const FILTERS: readonly Filter[] = [
-  { name: 'since', label: 'Since', hint: '2h' },
-  { name: 'shard', label: 'Shard', hint: '5' },
+  SINCE,
+  { ...SHARD, name: 'shard' },
   { name: 'store', label: 'Received by store', hint: 's2' },
 ]
 
@@ -27,21 +27,14 @@ interface SlowResponse {
 }
 
 export function openSlow(context: Context, route: Route): Page {
-  const sorting: Sorting = { column: '', descending: true }
-  const pager = new Pager(true)
-  const slow = new Loaded(
-    context,
-    () => `slow ${link('', '', filters.query)}`,
-    () => context.client.json<SlowResponse>(`admin/slow?${new URLSearchParams({ ...filters.query, limit: ROWS })}`),
+  const log = new FilteredLog(context, route, FILTERS, (query) =>
+    context.client.json<SlowResponse>(`admin/slow?${new URLSearchParams({ ...query, limit: ROWS })}`),
   )
-  const filters: Filters = new Filters(FILTERS, route.query, () => {
-    context.rename(link('slow', '', filters.query))
-    pager.reset()
-    void slow.load().then(() => slow.load())
-  })
+  const { filters, pager } = log
+  const sorting = new Sorting(log.place, '')
   return {
     title: 'Slow requests',
-    refresh: () => (pager.isAtStart ? slow.load() : Promise.resolve()),
+    refresh: () => log.refresh(),
     render: () => [
       heading(
         'Slow requests',
@@ -53,7 +46,7 @@ export function openSlow(context: Context, route: Route): Page {
         ),
       ),
       filters.render(),
-      shown(slow, ({ requests, missing }) => [
+      shown(log.loaded, ({ requests, missing }) => [
         missingNotice(missing),
         card(undefined, requestTable(requests, pager, sorting, context.world.nowMs())),
       ]),

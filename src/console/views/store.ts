@@ -2,7 +2,7 @@
  * The detail page of a store: state, replicas, replication lag and actions. Process metrics are available only if this
  * store serves the console.
  */
-import { allShards, allStores } from '../api/cluster.ts'
+import { allShards, allStores, type Responder } from '../api/cluster.ts'
 import type { Decision, Shard, Store } from '../api/shapes.ts'
 import { Loaded } from '../app/loaded.ts'
 import type { Context, Page } from '../app/page.ts'
@@ -13,11 +13,13 @@ import { paletteOf } from '../parts/charts/palette.ts'
 import { strip } from '../parts/charts/strip.ts'
 import { decisionList } from '../parts/cluster/decisions.ts'
 import { diskText, known, shardSize, storeBytes } from '../parts/cluster/known.ts'
+import { labelsText, readLabels } from '../parts/cluster/labels.ts'
 import { entriesBehind, lagBar, lagCell, lagScale, SCALE_CAPTION } from '../parts/cluster/lag.ts'
 import {
   button,
   card,
   facts,
+  greyedIfStale,
   heading,
   isUnknown,
   labelList,
@@ -25,6 +27,7 @@ import {
   shown,
   storeLink,
   storeState,
+  unknownItem,
 } from '../parts/components.ts'
 import { bytes, plural, rate, seconds, span } from '../parts/format.ts'
 import { visible } from '../parts/kv/keys.ts'
@@ -78,11 +81,12 @@ class StorePage implements Page {
     this.#decisions = new Loaded(context, `reasons store ${id}`, async () => {
       return (await client.json<{ decisions: readonly Decision[] }>(`admin/explain?store=${name}`)).decisions
     })
-    this.#own = new Loaded(context, 'version', () => client.json<{ store: string }>('version'))
+    this.#own = new Loaded(context, 'version', () => client.json<Responder>('version'))
     this.#metrics = new Loaded(context, 'metrics', () => client.text('metrics'))
   }
 
   async refresh(): Promise<void> {
+    if (isUnknown(this.#store)) return this.#store.load()
     if (this.#own.value === undefined) await this.#own.load()
     const isOwn = this.#own.value?.store === this.#id
     await Promise.all([
@@ -96,14 +100,16 @@ class StorePage implements Page {
 
   render(): Child {
     const store = this.#store.value
-    if (isUnknown(this.#store)) {
-      const backLink = h('p', h('a', { href: link('stores') }, 'All stores'))
-      return [heading(`Store ${visible(this.#id)}`), shown(this.#store, () => null), backLink]
-    }
+    if (isUnknown(this.#store))
+      return unknownItem(
+        `Store ${visible(this.#id)}`,
+        shown(this.#store, () => null),
+        'stores',
+      )
     return [
       heading(`Store ${visible(this.#id)}`, store !== undefined && this.#buttons(store)),
       shown(this.#store, (found) => [card(undefined, this.#facts(found)), this.#lag(found)]),
-      this.#process(),
+      greyedIfStale(this.#metrics, this.#process()),
       shown(this.#shards, (shards) => this.#held(shards)),
       card(
         'Placement decisions',
@@ -282,19 +288,19 @@ function storeChanges(store: Store): readonly Change[] {
 }
 
 function labelsAction(store: Store): Action {
-  const before = Object.entries(store.labels)
-    .map(([name, value]) => `${name}=${value}`)
-    .join(' ')
   return {
     title: `Labels of ${visible(store.id)}`,
     about: 'The replicas of a shard are spread across different zone and host labels.',
     verb: 'Change',
-    fields: [{ kind: 'text', name: 'labels', label: 'Labels', initial: before, hint: 'zone=z1 host=a' }],
+    fields: [
+      { kind: 'text', name: 'labels', label: 'Labels', initial: labelsText(store.labels), hint: 'zone=z1 host=a' },
+    ],
     plan: ({ labels: text = '' }) => {
       const labels = readLabels(text)
-      if (labels === undefined) return 'Labels must be name=value pairs, separated by spaces.'
+      if (labels === undefined)
+        return 'Labels must be name=value pairs, separated by spaces. Put a value with spaces in double quotes.'
       const patch: Record<string, string | null> = {}
-      for (const name of Object.keys(store.labels)) if (!(name in labels)) patch[name] = null
+      for (const name of Object.keys(store.labels)) if (!Object.hasOwn(labels, name)) patch[name] = null
       for (const [name, value] of Object.entries(labels)) if (store.labels[name] !== value) patch[name] = value
       const args = Object.entries(patch).map(([name, value]) => `${name}=${value ?? ''}`)
       if (args.length === 0) return 'The labels are unchanged.'
@@ -303,16 +309,6 @@ function labelsAction(store: Store): Action {
     },
     preview: (response) => h('p', 'The labels will be ', labelList((response as Store).labels), '.'),
   }
-}
-
-function readLabels(text: string): Readonly<Record<string, string>> | undefined {
-  const labels = new Map<string, string>()
-  for (const word of text.split(/\s+/).filter((each) => each !== '')) {
-    const [, name, value] = /^([^=]+)=(.+)$/.exec(word) ?? []
-    if (name === undefined || value === undefined) return undefined
-    labels.set(name, value)
-  }
-  return Object.fromEntries(labels)
 }
 
 /** `onForgotten` is called after the store's record is deleted. */

@@ -3,13 +3,14 @@ import { allStores } from '../api/cluster.ts'
 import type { Status, Store } from '../api/shapes.ts'
 import { Loaded } from '../app/loaded.ts'
 import type { Context, Page } from '../app/page.ts'
+import { Place, type Route } from '../app/route.ts'
 import { type Child, h } from '../dom/node.ts'
 import { Palette } from '../parts/charts/palette.ts'
 import { diskText, known, rank, storeBytes, UNKNOWN, upOrSilent } from '../parts/cluster/known.ts'
-import { card, heading, labelList, shown, storeLink, storeState } from '../parts/components.ts'
+import { card, greyedIfStale, heading, labelList, shown, storeLink, storeState } from '../parts/components.ts'
 import { bytes, plural, rate } from '../parts/format.ts'
 import { visible } from '../parts/kv/keys.ts'
-import { type Column, type Sorting, table } from '../parts/table.ts'
+import { type Column, Sorting, table } from '../parts/table.ts'
 
 const NETWORK_COLUMNS: readonly Column<NonNullable<Status['network']>[number]>[] = [
   { name: 'From', cell: ({ store }) => visible(store) },
@@ -23,13 +24,13 @@ const NETWORK_COLUMNS: readonly Column<NonNullable<Status['network']>[number]>[]
   },
 ]
 
-export function openStores(context: Context): Page {
+export function openStores(context: Context, route: Route): Page {
   const stores = new Loaded(context, 'stores', () => allStores(context.client))
-  const status = new Loaded(context, 'status', () => context.client.json<Status>('admin/status'))
-  const sorting: Sorting = { column: 'Store', descending: false }
+  const { status } = context
+  const sorting = new Sorting(new Place(route, context.rename), 'Store')
   return {
     title: 'Stores',
-    refresh: async () => void (await Promise.all([stores.load(), status.load()])),
+    refresh: () => stores.load(),
     render: () => [
       heading('Stores'),
       shown(stores, (all) => {
@@ -40,7 +41,13 @@ export function openStores(context: Context): Page {
         )
       }),
       status.value?.network &&
-        card('Network', table(NETWORK_COLUMNS, status.value.network, { label: 'Network', key: ({ store }) => store })),
+        greyedIfStale(
+          status,
+          card(
+            'Network',
+            table(NETWORK_COLUMNS, status.value.network, { label: 'Network', key: ({ store }) => store }),
+          ),
+        ),
     ],
   }
 }

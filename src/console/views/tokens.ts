@@ -3,11 +3,11 @@ import type { Token } from '../api/shapes.ts'
 import { Loaded } from '../app/loaded.ts'
 import type { Context, Page } from '../app/page.ts'
 import { type Child, h } from '../dom/node.ts'
-import { type Action, act, copyButton, type Plan } from '../parts/actions/action.ts'
+import { type Action, act, type Plan } from '../parts/actions/action.ts'
 import type { Values } from '../parts/actions/fields.ts'
 import { badge, button, card, heading, shown } from '../parts/components.ts'
 import { clockSecond, rate } from '../parts/format.ts'
-import { visible } from '../parts/kv/keys.ts'
+import { keyText, utf8Bytes, visible } from '../parts/kv/keys.ts'
 import { type Column, table } from '../parts/table.ts'
 
 interface Changed extends Token {
@@ -20,7 +20,7 @@ export function openTokens(context: Context): Page {
   const open = (action: Action) => () =>
     act(context, {
       ...action,
-      result: (changed) => resultOf(changed as Changed, context),
+      result: (changed) => unreachedNotice(changed as Changed),
       done: () => void tokens.load(),
     })
   const columns: readonly Column<Token>[] = [
@@ -69,6 +69,7 @@ const CREATION: Action = {
     { kind: 'text', name: 'days', label: 'Days until it expires', initial: '', hint: 'Never' },
   ],
   plan: planCreation,
+  secret: (created) => (created as Changed).token,
   preview: (token) => h('p', `Grants the role ${(token as Token).role} for `, scopeOf(token as Token)),
 }
 
@@ -106,20 +107,13 @@ function revocation(name: string): Action {
 }
 
 function scopeOf({ prefixes }: Token): Child {
-  return prefixes.length === 0 ? 'all keys' : prefixes.map((prefix) => [h('code', visible(prefix)), ' '])
+  return prefixes.length === 0 ? 'all keys' : prefixes.map((prefix) => [h('code', keyText(utf8Bytes(prefix))), ' '])
 }
 
-function resultOf({ token, unreached }: Changed, context: Context): Child {
-  return [
-    token !== undefined &&
-      h(
-        'div.command',
-        h('h3', 'Copy the token now. It is not shown again.'),
-        h('div', h('code.setting', token), copyButton(token, context)),
-      ),
-    unreached.length > 0 &&
-      h('p.notice.bad', `These stores have not confirmed the change yet: ${unreached.join(', ')}`),
-  ]
+function unreachedNotice({ unreached }: Changed): Child {
+  return (
+    unreached.length > 0 && h('p.notice.bad', `These stores have not confirmed the change yet: ${unreached.join(', ')}`)
+  )
 }
 
 function expiryText(expiresAt: string | null, nowMs: number): string {

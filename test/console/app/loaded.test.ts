@@ -100,6 +100,39 @@ test('a deleted item is not shown from a cached list', async () => {
   assert.equal(gone.value, undefined)
 })
 
+test('an item that is deleted while it is shown disappears, and an outage does not', async () => {
+  let answer = (): Promise<string> => Promise.resolve('shard 3')
+  const loaded = new Loaded(contextOf(new Clock(), new ResponseCache()), 'shard 3', () => answer())
+  await loaded.load()
+  for (const [status, value] of [
+    [503, 'shard 3'],
+    [404, undefined],
+  ] as const) {
+    answer = () => Promise.reject(new Failure('refused', 'CODE', status))
+    await loaded.load()
+    assert.equal(loaded.value, value)
+  }
+})
+
+test('the response to an earlier query is never shown for a later one', async () => {
+  let query = 'first'
+  const answers = new Map<string, (value: string) => void>()
+  const fetch = (): Promise<string> => new Promise((resolve) => answers.set(query, resolve))
+  const loaded = new Loaded(contextOf(new Clock(), new ResponseCache()), () => query, fetch)
+  const first = loaded.load()
+  answers.get('first')?.('first rows')
+  await first
+  query = 'second'
+  const second = loaded.load()
+  assert.equal(loaded.value, undefined)
+  query = 'third'
+  const third = loaded.load()
+  answers.get('third')?.('third rows')
+  answers.get('second')?.('second rows')
+  await Promise.all([second, third])
+  assert.equal(loaded.value, 'third rows')
+})
+
 test('reads fall back to a replica and report staleness', async () => {
   const refusal = new Failure('no leader', 'QUORUM_LOST', 503)
   const asked: string[] = []

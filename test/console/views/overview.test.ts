@@ -1,9 +1,14 @@
-/** The overview's rows of recent events, and the labels of its key space. */
+/** The overview's health, sparklines and rows of recent events, and the labels of its key space. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { EventRow, Operator } from '../../../src/console/api/shapes.ts'
+import { clusterState } from '../../../src/console/app/cluster-state.ts'
+import { Readings } from '../../../src/console/app/readings.ts'
+import type { VirtualNode } from '../../../src/console/dom/node.ts'
+import { sparkline } from '../../../src/console/parts/charts/sparkline.ts'
 import { boundLabels } from '../../../src/console/parts/charts/strip.ts'
 import { recentActivity } from '../../../src/console/parts/cluster/activity.ts'
+import { mergedInto } from '../../../src/console/parts/cluster/merges.ts'
 
 const at = (second: number): string => new Date(Date.parse('2026-01-01T12:00:00Z') + second * 1000).toISOString()
 
@@ -49,6 +54,45 @@ test('warnings, and events of other shards, times and kinds, keep their rows', (
   ]
   const [newest, ...older] = events.map(({ id }) => id)
   assert.deepEqual(rowsOf(events, [operator('7', 'move', 2, 10, 20)]), [newest, 'move', ...older])
+})
+
+test('the findings decide the word for the cluster, and a stale word has its age and no colour', () => {
+  const wordOf = (ok: boolean | null, ...findingCodes: string[]) => clusterState({ ok, health: '', findingCodes })[1]
+  assert.deepEqual(
+    [wordOf(true), wordOf(null), wordOf(false, 'store-unreachable'), wordOf(false, 'shard-leaderless')],
+    ['Healthy', 'Unknown', 'Degraded', 'Outage'],
+  )
+  assert.equal(wordOf(false, 'isolated', 'shard-leaderless'), 'Isolated')
+  assert.deepEqual(clusterState({ ok: true, health: '' }, 12), ['idle', 'Healthy 12 s ago'])
+})
+
+test('a sparkline is interrupted where it has no samples, until the history supplies them', () => {
+  const readings = new Readings()
+  const strokes = (): number[] =>
+    (sparkline(readings.of('reads'), 64_000, 'Reads').children as VirtualNode[]).map(
+      ({ properties }) => String(properties.d).split('M').length - 1,
+    )
+  for (const second of [0, 4, 60, 64]) readings.add('reads', second * 1000, second)
+  assert.deepEqual(strokes(), [2, 2])
+  readings.fill(
+    'reads',
+    [0, 10, 20, 30, 40, 50, 60].map((second) => ({ atMs: second * 1000, value: 1 })),
+  )
+  assert.deepEqual(strokes(), [1, 1])
+  assert.deepEqual(
+    readings.of('reads').map(({ value }) => value),
+    [0, 4, 1, 1, 1, 1, 1, 60, 64],
+  )
+})
+
+test('a merged shard is traced through its events, or else through the operators', () => {
+  const merge = (shard: number, other: number): Operator => ({ ...operator('1', 'merge', shard, 0, 1), with: other })
+  const prepared = event(5, 'merge_prepared', { data: { target: 2 } })
+  assert.equal(mergedInto(3, [], [event(6, 'leader_lost'), prepared]), 2)
+  assert.equal(mergedInto(3, [], [event(6, 'merge_rolled_back'), prepared]), undefined)
+  assert.equal(mergedInto(3, [merge(2, 3), merge(3, 4)], []), 2)
+  assert.equal(mergedInto(3, [{ ...merge(3, 7), state: 'failed' }, merge(3, 2)], []), 2)
+  assert.equal(mergedInto(9, [merge(2, 3)], []), undefined)
 })
 
 for (const [name, bounds, labels] of [

@@ -41,6 +41,8 @@ export interface Action {
   preview?(response: unknown): Child
   /** Renders the response after the action succeeds. */
   result?(response: unknown): Child
+  /** Returns a secret that only this response contains. The dialog stays open until the user has saved it. */
+  secret?(response: unknown): string | undefined
   /** Called with the response after the action succeeds. */
   done?(response: unknown): void
 }
@@ -65,6 +67,8 @@ class ActionDialog implements Dialog {
   #failure: Failure | undefined
   #operator: Operator | undefined
   #response: unknown
+  #secret: string | undefined
+  #isSecretSaved = false
   #cancelWaiting: (() => void) | undefined
   /** A request counter, used to discard superseded responses. */
   #requestNumber = 0
@@ -77,16 +81,24 @@ class ActionDialog implements Dialog {
     void this.#try()
   }
 
+  get isHeld(): boolean {
+    return this.#phase === 'doing' || (this.#secret !== undefined && !this.#isSecretSaved)
+  }
+
   closed(): void {
     this.#requestNumber++
     this.#cancelWaiting?.()
+  }
+
+  #plan(): Plan | string {
+    return this.#context.access.role === 'read' ? 'This token can only read.' : this.#action.plan(this.#values)
   }
 
   async #try(): Promise<void> {
     const requestNumber = ++this.#requestNumber
     this.#tried = undefined
     this.#failure = undefined
-    const plan = this.#action.plan(this.#values)
+    const plan = this.#plan()
     if (typeof plan === 'string' || this.#action.dryRun !== undefined) return
     try {
       const path = `${plan.path}${plan.path.includes('?') ? '&' : '?'}dry_run=true`
@@ -107,7 +119,7 @@ class ActionDialog implements Dialog {
   }
 
   async #do(): Promise<void> {
-    const plan = this.#action.plan(this.#values)
+    const plan = this.#plan()
     if (typeof plan === 'string' || this.#phase !== 'asking') return
     this.#phase = 'doing'
     this.#failure = undefined
@@ -115,6 +127,7 @@ class ActionDialog implements Dialog {
       const response = await this.#context.client.json<unknown>(plan.path, requestOf(plan))
       this.#phase = 'done'
       this.#response = response
+      this.#secret = this.#action.secret?.(response)
       if (isOperator(response) && response.id !== null) this.#follow(response)
       this.#action.done?.(response)
     } catch (error) {
@@ -145,7 +158,7 @@ class ActionDialog implements Dialog {
 
   #form(): VirtualNode {
     const { about, fields = [], isDangerous, verb, dryRun } = this.#action
-    const plan = this.#action.plan(this.#values)
+    const plan = this.#plan()
     const missing = typeof plan === 'string' ? plan : undefined
     const mayAct = missing === undefined && this.#phase === 'asking' && (dryRun !== undefined || this.#isWorthwhile)
     return h(
@@ -167,7 +180,10 @@ class ActionDialog implements Dialog {
       typeof plan !== 'string' && commandNode(lineOf(plan, this.#context.endpoint), this.#context),
       h(
         'footer',
-        button('Cancel', () => this.#context.dialogs.close(this), { autofocus: fields.length === 0 }),
+        button('Cancel', () => this.#context.dialogs.close(this), {
+          autofocus: fields.length === 0,
+          disabled: this.isHeld,
+        }),
         h(
           'button',
           { type: 'submit', class: isDangerous === true ? 'danger' : 'primary', disabled: !mayAct },
@@ -194,16 +210,31 @@ class ActionDialog implements Dialog {
     return h(
       'div.outcome',
       this.#operator === undefined ? h('p', { role: 'status' }, 'Done.') : operatorProgress(this.#operator),
+      this.#secret !== undefined && this.#secretNode(this.#secret),
       this.#action.result?.(this.#response),
       h(
         'footer',
         h(
           'button.primary',
-          { type: 'button', autofocus: true, onclick: () => this.#context.dialogs.close(this) },
+          { type: 'button', autofocus: true, disabled: this.isHeld, onclick: () => this.#context.dialogs.close(this) },
           'Close',
         ),
       ),
     )
+  }
+
+  #secretNode(secret: string): Child {
+    const onchange = (): void => {
+      this.#isSecretSaved = !this.#isSecretSaved
+    }
+    return [
+      h(
+        'div.command',
+        h('h3', 'Copy it now. It is not shown again.'),
+        h('div', h('code.setting', secret), copyButton(secret, this.#context)),
+      ),
+      h('label.check', h('input', { type: 'checkbox', checked: this.#isSecretSaved, onchange }), 'I have saved it'),
+    ]
   }
 }
 
@@ -238,7 +269,7 @@ function commandNode(command: string, context: Context): VirtualNode {
 }
 
 /** A copy-to-clipboard button. It is omitted outside secure contexts, where the clipboard API is unavailable. */
-export function copyButton(text: string, context: Context): Child {
+function copyButton(text: string, context: Context): Child {
   if (!('clipboard' in navigator)) return null
   return button(
     'Copy',

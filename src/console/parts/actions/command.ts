@@ -1,5 +1,5 @@
 /** Builds the CLI equivalent of an action, quoted for a POSIX shell. Adds the endpoint unless it is the default. */
-import { base64Text, utf8Text } from '../kv/keys.ts'
+import { base64Text, utf8Bytes, utf8Text, visible } from '../kv/keys.ts'
 
 const DEFAULT_ENDPOINT = 'http://127.0.0.1:8080'
 const SEPARATOR = '--'
@@ -27,10 +27,18 @@ export function curlLine(method: string, url: string): string {
 /** Formats a key as an argument, using base64 unless it is printable text. */
 export function keyArgument(key: Uint8Array): { readonly word: string; readonly flags: readonly string[] } {
   const text = utf8Text(key)
-  if (text === undefined || /\p{Cc}/u.test(text)) return { word: base64Text(key), flags: ['--key-base64'] }
+  if (text === undefined || visible(text) !== text) return { word: base64Text(key), flags: ['--key-base64'] }
   return { word: text, flags: [] }
 }
 
 function quoted(word: string): string {
-  return /^[A-Za-z0-9_@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
+  return /^[A-Za-z0-9_@%+=:,./-]+$/.test(word) ? word : `'${Array.from(word, withinQuotes).join('')}'`
+}
+
+/** An invisible character is spelled out, so that the line reads as it runs. A substitution would drop a newline. */
+function withinQuotes(character: string): string {
+  if (character === "'") return "'\\''"
+  if (character === '\n' || visible(character) === character) return character
+  const bytes = Array.from(utf8Bytes(character), (byte) => `\\${byte.toString(8).padStart(3, '0')}`)
+  return `'"$(printf '${bytes.join('')}')"'`
 }

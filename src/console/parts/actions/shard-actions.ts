@@ -1,7 +1,7 @@
 /** Actions on shards, with their fields, requests and command lines. */
 import type { Shard, Store } from '../../api/shapes.ts'
 import { h } from '../../dom/node.ts'
-import { keyFields, percentBytes, utf8Bytes, utf8Text } from '../kv/keys.ts'
+import { keyFields, keyText, percentBytes, utf8Bytes, utf8Text } from '../kv/keys.ts'
 import type { Action, Plan } from './action.ts'
 import { keyArgument, separated } from './command.ts'
 
@@ -30,7 +30,8 @@ function others(shard: Shard, stores: readonly Store[]): string[] {
 export function splitAction(shard: Shard, at?: string): Action {
   const proposed = at === undefined ? undefined : percentBytes(at)
   const proposedText = proposed === undefined ? undefined : utf8Text(proposed)
-  const isBinary = proposed !== undefined && proposedText === undefined
+  // A text field would hide or drop the characters that are displayed as escapes.
+  const isBinary = proposed !== undefined && proposedText !== keyText(proposed)
   return {
     title: `Split shard ${shard.id}`,
     about: 'Splits the shard in two. No data moves: both halves keep the same stores and leader.',
@@ -52,7 +53,7 @@ export function splitAction(shard: Shard, at?: string): Action {
         kind: 'text',
         name: 'key',
         label: 'First key of the right half',
-        initial: proposedText ?? at ?? '',
+        initial: (isBinary ? at : proposedText) ?? '',
         isVisible: (values) => values.where === 'key' || values.where === 'bytes',
       },
     ],

@@ -41,7 +41,7 @@ export function inKeyOrder(shards: readonly Shard[]): Shard[] {
 }
 
 /** Decodes the start key, because percent-encoded text does not sort like its bytes. */
-function startOf(shard: Shard): string {
+export function startOf(shard: Shard): string {
   return (shard.start ?? '').replace(/%([0-9A-F]{2})/g, (_, hex: string) =>
     String.fromCharCode(Number.parseInt(hex, 16)),
   )
