@@ -25,6 +25,8 @@ export interface RequestOptions {
   readonly bytes?: Uint8Array<ArrayBuffer>
   readonly headers?: Readonly<Record<string, string>>
   readonly signal?: AbortSignal
+  /** Marks a POST that changes nothing, so that its failure is not reported as an unknown outcome. */
+  readonly isRead?: boolean
 }
 
 /** Supplies the token, and is notified of 401 responses. */
@@ -84,7 +86,7 @@ export class Client {
     if (token !== undefined) headers.Authorization = `Bearer ${token}`
     const body = options.bytes ?? (options.json === undefined ? undefined : JSON.stringify(options.json))
     const { method = 'GET' } = options
-    const isWrite = method !== 'GET' && !path.endsWith('dry_run=true')
+    const isWrite = method !== 'GET' && options.isRead !== true && !path.endsWith('dry_run=true')
     let response: Response
     try {
       response = await fetch(path, {

@@ -132,7 +132,7 @@ export class Frame {
   /** Reopens the page and restarts refreshing with the current token. */
   #begin(): void {
     this.#refreshScheduler?.stop()
-    this.#open()
+    if (this.#page?.mayClose?.() !== false) this.#open()
     this.#refreshScheduler = new RefreshScheduler(
       this.#context.client,
       this.#world,
@@ -149,6 +149,10 @@ export class Frame {
 
   #follow(): void {
     if (location.hash === this.#shownHash) return
+    if (this.#page?.mayClose?.() === false) {
+      history.pushState(null, '', this.#shownHash)
+      return
+    }
     this.#dialogs.closeAll()
     this.#open()
     void this.#refresh()

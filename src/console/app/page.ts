@@ -29,6 +29,8 @@ export interface Page {
   render(): Child
   /** Reloads the view's data. Failures are displayed instead of thrown. */
   refresh(): Promise<void>
+  /** Asks the user if closing the view would lose input. Returns false to keep it open. */
+  mayClose?(): boolean
   close?(): void
 }
 

@@ -22,6 +22,8 @@ export interface Plan {
   readonly command?: readonly string[]
   /** A file redirected to the command's standard input. */
   readonly input?: string
+  /** Without `command`, further arguments of curl. */
+  readonly curl?: readonly string[]
 }
 
 export interface Action {
@@ -220,8 +222,8 @@ function isOperator(response: unknown): response is Operator {
   return typeof response === 'object' && response !== null && 'steps' in response && 'state' in response
 }
 
-function lineOf({ command, input, method, path }: Plan, endpoint: string): string {
-  return command === undefined ? curlLine(method, `${endpoint}/${path}`) : commandLine(command, endpoint, input)
+function lineOf({ command, input, curl, method, path }: Plan, endpoint: string): string {
+  return command === undefined ? curlLine(method, `${endpoint}/${path}`, curl) : commandLine(command, endpoint, input)
 }
 
 /** Wraps each word in a span, so that lines do not break at the hyphens of an option. */

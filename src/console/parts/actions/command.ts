@@ -20,8 +20,8 @@ export function separated(args: readonly string[]): string[] {
 }
 
 /** The fallback for actions without a CLI command. */
-export function curlLine(method: string, url: string): string {
-  return ['curl', '-X', method, url].map(quoted).join(' ')
+export function curlLine(method: string, url: string, args: readonly string[] = []): string {
+  return ['curl', '-X', method, url, ...args].map(quoted).join(' ')
 }
 
 /** Formats a key as an argument, using base64 unless it is printable text. */
