@@ -54,7 +54,7 @@ test('a displayed key has no invisible or bidirectional characters', async () =>
     ['a\nb\0', 'a\\x0ab\\x00'],
     ['a\u202eb', 'a\\u{202e}b'],
     ['a\u200bb\ufeff', 'a\\u{200b}b\\u{feff}'],
-    ['a\u00a0b', 'a\\xa0b'],
+    ['a\u00a0b', 'a\\u{a0}b'],
     ['grüße 🚢', 'grüße 🚢'],
   ]
   for (const [text, expected] of cases) assert.equal(keys.keyText(keys.utf8Bytes(text)), expected)

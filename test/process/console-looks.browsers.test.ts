@@ -70,7 +70,7 @@ const DIALOGS: readonly Asked[] = [
   { name: 'pause', route: 'operators', button: 'Pause …' },
   { name: 'rebalance', route: 'operators', button: 'Rebalance now …' },
   { name: 'setting', route: 'settings?filter=placement', button: 'Change …' },
-  { name: 'new-key', route: 'data', button: 'New key …' },
+  { name: 'delete-key', route: 'data?key=fruit%2F7', button: 'Delete …' },
 ]
 
 const WAYS = [

@@ -1,35 +1,36 @@
-/** The data browser: prefixes, a paginated key list, the selected key's value and the open snapshots. */
-
-import { asFailure, type Client, type Failure, whole } from '../api/client.ts'
-import { readData, type Staleness } from '../api/reads.ts'
-import type { Entry, OpenSnapshots, Usage } from '../api/shapes.ts'
+/**
+ * The data browser. It lists a prefix as raw keys, as a collection or as a queue, beside a panel for one key.
+ *
+ * The link holds the prefix, the kind of list, its query and page, and the selected key. The panel outlives a change of
+ * the list, and everything that closes it asks first if it has a draft.
+ */
+import { asFailure, type Client, type Failure } from '../api/client.ts'
+import type { OpenSnapshots } from '../api/shapes.ts'
 import { Loaded } from '../app/loaded.ts'
 import type { Context, Page } from '../app/page.ts'
 import { link, type Route } from '../app/route.ts'
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
-import { act } from '../parts/actions/action.ts'
-import { createAction } from '../parts/actions/key-actions.ts'
-import { button, card, heading, missingNotice, shown, staleNotice, storeLink, textOf } from '../parts/components.ts'
-import { bytes, span } from '../parts/format.ts'
+import { CollectionView } from '../parts/collection/collection-view.ts'
+import { button, card, choices, heading, missingNotice, shown, storeLink, textOf } from '../parts/components.ts'
+import { span } from '../parts/format.ts'
 import { LiveChanges } from '../parts/kv/changes.ts'
-import {
-  boundText,
-  compareKeys,
-  documentBytes,
-  keyText,
-  percentBytes,
-  percentText,
-  utf8Bytes,
-  visible,
-} from '../parts/kv/keys.ts'
+import { KeyList } from '../parts/kv/key-list.ts'
+import { boundText, compareKeys, percentBytes, percentText, utf8Bytes } from '../parts/kv/keys.ts'
+import type { Host, Listing } from '../parts/kv/listing.ts'
+import { NewPanel } from '../parts/kv/new-panel.ts'
+import { readDefinition } from '../parts/kv/owner.ts'
+import { mayDrop, type Panel } from '../parts/kv/panel.ts'
+import { PrefixBrowser } from '../parts/kv/prefix-browser.ts'
 import { ValuePanel } from '../parts/kv/value-panel.ts'
 import { Pager } from '../parts/pager.ts'
 import { type Column, table } from '../parts/table.ts'
 
-const PAGE_KEYS = 50
-/** The search pauses after this many requests, each of which takes up to a second. */
-const REQUESTS_MAX = 20
-const PREFIXES_SHOWN = 50
+const KINDS = {
+  collection: { label: 'Collection', open: (host: Host): Listing => new CollectionView(host) },
+  keys: { label: 'Raw keys', open: (host: Host): Listing => new KeyList(host) },
+} as const
+
+type Kind = keyof typeof KINDS
 
 const COLUMNS: readonly Column<OpenSnapshots['snapshots'][number]>[] = [
   { name: 'Store', cell: ({ store }) => storeLink(store) },
@@ -39,224 +40,195 @@ const COLUMNS: readonly Column<OpenSnapshots['snapshots'][number]>[] = [
   { name: 'Idle', cell: ({ idleSeconds }) => span(idleSeconds), isNumber: true },
 ]
 
-const PREVIEW_CHARS = 200
-
 export function openData(context: Context, route: Route): Page {
   return new DataPage(context, route)
 }
 
-type Size = Pick<Usage['prefixes'][number], 'keys' | 'bytes' | 'estimated'>
-
-const EMPTY: Size = { keys: 0, bytes: 0, estimated: false }
-
-/**
- * The path to a prefix, and the prefixes below it with their sizes. Measuring reads the keys, so it is never polled.
- */
-class PrefixBrowser {
-  readonly #context: Context
-  readonly #prefix: string
-  readonly #open: (prefix: string) => void
-  readonly #children = new Map<string, Size>()
-  /** Empty at the start, and null at the end. */
-  #cursor: string | null = ''
-  #total = EMPTY
-  #shown = PREFIXES_SHOWN
-  #failure: Failure | undefined
-  #isSearching = false
-  #isClosed = false
-
-  constructor(context: Context, prefix: string, open: (prefix: string) => void) {
-    this.#context = context
-    this.#prefix = prefix
-    this.#open = open
-    void this.#search()
-  }
-
-  close(): void {
-    this.#isClosed = true
-  }
-
-  render(): Child {
-    const levels = this.#prefix.match(/[^/:]*[/:]|[^/:]+/g) ?? []
-    const link = (label: Child, prefix: string): Child => button(label, () => this.#open(prefix), { class: 'prefix' })
-    const status =
-      this.#cursor === '' ? 'counting …' : `${this.#cursor === null ? '' : 'so far '}${sizeText(this.#total)}`
-    const largest = [...this.#children].sort(([, one], [, other]) => other.bytes - one.bytes)
-    return card(
-      undefined,
-      h(
-        'div.row',
-        link('All keys', ''),
-        levels.map((level, i) => link(h('code', visible(level)), levels.slice(0, i + 1).join(''))),
-        h('span.muted', this.#failure === undefined ? status : `not counted: ${this.#failure.message}`),
-        link('Recount', this.#prefix),
-      ),
-      h(
-        'div.row.prefixes',
-        { role: 'group', 'aria-label': 'Nested prefixes' },
-        largest
-          .slice(0, this.#shown)
-          .map(([child, size]) =>
-            link([h('code', visible(child.slice(this.#prefix.length))), ' ', h('span.muted', sizeText(size))], child),
-          ),
-        largest.length > this.#shown &&
-          button('Show more', () => {
-            this.#shown += PREFIXES_SHOWN
-          }),
-        this.#cursor !== null && !this.#isSearching && button('Find more', () => void this.#search()),
-      ),
-    )
-  }
-
-  async #search(): Promise<void> {
-    if (this.#isSearching) return
-    this.#isSearching = true
-    this.#failure = undefined
-    try {
-      for (let i = 0; i < REQUESTS_MAX && this.#cursor !== null && !this.#isClosed; i++) {
-        await this.#readPage(this.#cursor)
-        this.#context.redraw()
-      }
-    } catch (error) {
-      this.#failure = asFailure(error)
-    }
-    this.#isSearching = false
-    this.#context.redraw()
-  }
-
-  async #readPage(cursor: string): Promise<void> {
-    const path = `usage?prefix=${percentText(utf8Bytes(this.#prefix))}${cursor && `&cursor=${encodeURIComponent(cursor)}`}`
-    const { prefixes, next } = await this.#context.client.json<Usage>(path)
-    for (const { prefix, keyEncoding, ...size } of prefixes) {
-      this.#total = sum(size, this.#total)
-      if (prefix !== this.#prefix && keyEncoding !== 'base64')
-        this.#children.set(prefix, sum(size, this.#children.get(prefix)))
-    }
-    this.#cursor = next
-  }
-}
-
-function sum(one: Size, other = EMPTY): Size {
-  return { keys: one.keys + other.keys, bytes: one.bytes + other.bytes, estimated: one.estimated || other.estimated }
-}
-
-function sizeText({ keys, bytes: size, estimated }: Size): string {
-  return `${estimated ? 'about ' : ''}${keys.toLocaleString('en-US')} ${keys === 1 ? 'key' : 'keys'}, ${bytes(size)}`
+/** What the page shows of one prefix. It is replaced as a whole, so a late response cannot reach another prefix. */
+interface Scope {
+  readonly prefix: string
+  readonly browser: PrefixBrowser
+  /** The parameters for the first listing. */
+  readonly query: URLSearchParams
+  /** The ways to list the prefix, of which the first is the default. */
+  kinds: readonly Kind[]
+  /** False until both questions about the prefix have been answered. */
+  isKnown: boolean
+  open?: { readonly kind: Kind; readonly listing: Listing }
 }
 
 class DataPage implements Page {
   readonly title = 'Data'
   readonly #context: Context
-  readonly #keys
-  #prefix: string
-  /** The prefix of the displayed list, which may differ from the input field. */
-  #shownPrefix: string
-  #isReversed = false
-  /** The cursors of this page and all earlier pages. The first is undefined. */
-  #cursors: readonly (string | undefined)[] = [undefined]
-  #panel: ValuePanel | undefined
   readonly #changes
   readonly #snapshots
-  #prefixes: PrefixBrowser
+  /** The content of the input field, which may differ from the prefix of the list. */
+  #typed: string
+  #isReversed: boolean
+  #scope: Scope
+  #panel: Panel | undefined
 
-  constructor(context: Context, route: Route) {
+  constructor(context: Context, { query }: Route) {
     this.#context = context
     this.#changes = new LiveChanges(context, () => void this.refresh())
-    this.#prefix = route.query.get('prefix') ?? ''
-    this.#shownPrefix = this.#prefix
     this.#snapshots = new OpenSnapshotList(context)
-    this.#prefixes = this.#browse()
-    const pages = new KeyPages(context.client)
-    this.#keys = new Loaded(
-      context,
-      () => this.#path(),
-      () => pages.load(this.#path()),
-    )
-    const key = percentBytes(route.query.get('key') ?? '')
+    this.#typed = query.get('prefix') ?? ''
+    this.#isReversed = query.get('reverse') === 'true'
+    this.#scope = this.#scopeOf(this.#typed, query)
+    const key = percentBytes(query.get('key') ?? '')
     if (key !== undefined && key.length > 0) this.#panel = this.#panelOf(key)
+    addEventListener('beforeunload', this.#beforeUnload)
+  }
+
+  readonly #beforeUnload = (event: Event): void => {
+    if (this.#panel?.hasDraft === true) event.preventDefault()
+  }
+
+  mayClose(): boolean {
+    return mayDrop(this.#panel)
   }
 
   close(): void {
+    removeEventListener('beforeunload', this.#beforeUnload)
     this.#changes.close()
-    this.#prefixes.close()
+    this.#scope.browser.close()
   }
 
   async refresh(): Promise<void> {
-    await Promise.all([this.#keys.load(), this.#panel?.refresh(), this.#snapshots.refresh()])
+    void this.#scope.browser.refresh()
+    await Promise.all([this.#refreshList(), this.#panel?.refresh(), this.#snapshots.refresh()])
   }
 
-  #path(): string {
-    const cursor = this.#cursors.at(-1)
-    const parts = [
-      `limit=${PAGE_KEYS}`,
-      this.#isReversed && 'reverse=true',
-      this.#shownPrefix !== '' && `prefix=${percentText(utf8Bytes(this.#shownPrefix))}`,
-      cursor !== undefined && `cursor=${encodeURIComponent(cursor)}`,
-    ]
-    return `kv?${parts.filter(Boolean).join('&')}`
+  async #refreshList(): Promise<void> {
+    const scope = this.#scope
+    if (scope.open !== undefined) {
+      await Promise.all([scope.open.listing.refresh(), this.#identify(scope)])
+      return
+    }
+    await this.#identify(scope)
+    const asked = scope.query.get('as')
+    // If the kind of the prefix is unknown, the link's kind is still tried, so that its place is not lost.
+    const possible = scope.isKnown ? scope.kinds : (Object.keys(KINDS) as Kind[])
+    const kind = possible.find((each) => each === asked) ?? scope.kinds[0] ?? 'keys'
+    scope.open ??= this.#listingOf(scope, kind, asked === null || asked === kind ? scope.query : new URLSearchParams())
+    this.#context.redraw()
+    await scope.open.listing.refresh()
   }
 
-  #browse(): PrefixBrowser {
-    return new PrefixBrowser(this.#context, this.#shownPrefix, (prefix) => {
-      this.#prefix = prefix
-      this.#search()
+  async #identify(scope: Scope): Promise<void> {
+    if (!scope.isKnown) Object.assign(scope, await kindsOf(this.#context.client, scope.prefix))
+  }
+
+  #scopeOf(prefix: string, query = new URLSearchParams()): Scope {
+    const browser = new PrefixBrowser(this.#context, prefix, (chosen) => this.#browse(chosen))
+    return { prefix, browser, query, kinds: ['keys'], isKnown: !/[^/]\/$/.test(prefix) }
+  }
+
+  #listingOf({ prefix }: Scope, kind: Kind, query: URLSearchParams): NonNullable<Scope['open']> {
+    const listing = KINDS[kind].open({
+      context: this.#context,
+      prefix,
+      isReversed: this.#isReversed,
+      query,
+      selected: () => this.#panel?.key,
+      select: (key) => this.#select(key),
+      moved: () => this.#rename(),
+      written: () => this.#written(),
     })
+    return { kind, listing }
   }
 
-  #panelOf(key: Uint8Array<ArrayBuffer>): ValuePanel {
-    return new ValuePanel(this.#context, key, () => void this.refresh())
+  #panelOf(key: Uint8Array): Panel {
+    return new ValuePanel(this.#context, key, () => this.#written())
+  }
+
+  #written(): void {
+    void this.#scope.browser.recount()
+    void this.#scope.open?.listing.refresh(true)
+    void this.#panel?.refresh()
   }
 
   #rename(): void {
-    const key = this.#panel === undefined ? '' : percentText(this.#panel.key)
-    this.#context.rename(link('data', '', { prefix: this.#shownPrefix, key }))
+    const { prefix, open, query } = this.#scope
+    const list = open === undefined ? Object.fromEntries(query) : { as: open.kind, ...open.listing.place }
+    const key = this.#panel?.key && percentText(this.#panel.key)
+    this.#context.rename(link('data', '', { prefix, ...list, reverse: this.#isReversed ? 'true' : '', key }))
   }
 
-  #search(): void {
-    this.#shownPrefix = this.#prefix
-    this.#prefixes.close()
-    this.#prefixes = this.#browse()
-    this.#changes.turnTo(this.#prefix)
-    this.#turnTo([undefined])
-  }
-
-  #turnTo(cursors: readonly (string | undefined)[]): void {
-    this.#cursors = cursors
+  #browse(prefix: string): void {
+    this.#typed = prefix
+    this.#scope.browser.close()
+    this.#scope = this.#scopeOf(prefix)
+    this.#changes.turnTo(prefix)
     this.#rename()
-    // Load twice, because the first call may join a pending request for the previous page.
-    void this.#keys.load().then(() => this.#keys.load())
+    void this.#refreshList()
   }
 
-  #select(key: Uint8Array<ArrayBuffer>): void {
-    this.#panel = this.#panelOf(key)
+  #list(kind: Kind, query = new URLSearchParams()): void {
+    this.#scope.open = this.#listingOf(this.#scope, kind, query)
     this.#rename()
-    void this.#panel.refresh()
+    void this.#refreshList()
+  }
+
+  #reverse(): void {
+    this.#isReversed = !this.#isReversed
+    const { open, query } = this.#scope
+    query.delete('pages')
+    if (open === undefined) this.#rename()
+    else this.#list(open.kind, new URLSearchParams({ ...open.listing.place, pages: '' }))
+  }
+
+  #select(key: Uint8Array): void {
+    const selected = this.#panel?.key
+    if ((selected === undefined || compareKeys(selected, key) !== 0) && this.mayClose()) this.#show(this.#panelOf(key))
+  }
+
+  #create(isRecord: boolean): void {
+    if (!this.mayClose()) return
+    const panel: Panel = new NewPanel(this.#context, {
+      prefix: this.#scope.prefix,
+      isRecord,
+      created: (key) => {
+        if (this.#panel === panel) this.#show(this.#panelOf(key))
+        this.#written()
+      },
+      cancelled: () => this.#show(undefined),
+    })
+    this.#show(panel)
+  }
+
+  #show(panel: Panel | undefined): void {
+    this.#panel = panel
+    this.#rename()
+    void panel?.refresh()
   }
 
   render(): Child {
+    const { prefix, browser, kinds, open } = this.#scope
+    const kind = open?.kind
+    const all = (Object.keys(KINDS) as Kind[]).filter((each) => each === kind || kinds.includes(each))
+    const options = all.map((value) => ({ value, label: KINDS[value].label }))
+    const isRecord = kind === 'collection'
     return [
       heading(
         'Data',
         this.#form(),
-        this.#changes.toggle(this.#shownPrefix),
-        button('New key …', () => {
-          act(
-            this.#context,
-            createAction(this.#shownPrefix, () => void this.refresh()),
-          )
-        }),
+        this.#changes.toggle(prefix),
+        button(isRecord ? 'New record' : 'New key', () => this.#create(isRecord), { disabled: !open }),
       ),
-      this.#prefixes.render(),
+      browser.render(
+        kind === 'keys',
+        kind !== undefined && options.length > 1 && choices('Listed as', options, kind, (chosen) => this.#list(chosen)),
+      ),
+      open?.listing.summary?.(),
       h(
         'div.split',
-        card(
-          undefined,
-          shown(this.#keys, (page) => this.#list(page)),
-        ),
+        { key: 'split', class: kind },
+        card(undefined, open?.listing.render() ?? h('p.loading', { role: 'status' }, 'Loading …')),
         this.#panel !== undefined && card(undefined, this.#panel.render()),
       ),
       this.#changes.render(),
-      this.#snapshots.render(),
+      kind === 'keys' && this.#snapshots.render(),
     ]
   }
 
@@ -266,7 +238,7 @@ class DataPage implements Page {
       {
         onsubmit: (event: Event) => {
           event.preventDefault()
-          this.#search()
+          this.#browse(this.#typed)
         },
       },
       h('input', {
@@ -274,64 +246,30 @@ class DataPage implements Page {
         placeholder: 'Key prefix …',
         'aria-label': 'Prefix',
         'data-search': true,
-        value: this.#prefix,
+        value: this.#typed,
         oninput: (event: Event) => {
-          this.#prefix = textOf(event)
+          this.#typed = textOf(event)
         },
       }),
       h('button', { type: 'submit' }, 'Show'),
       h(
         'label.check',
-        h('input', {
-          type: 'checkbox',
-          checked: this.#isReversed,
-          onchange: () => {
-            this.#isReversed = !this.#isReversed
-            this.#search()
-          },
-        }),
+        h('input', { type: 'checkbox', checked: this.#isReversed, onchange: () => this.#reverse() }),
         'descending',
       ),
     )
   }
+}
 
-  #list({ items, next, old }: KeyPage): Child {
-    const chosen = this.#panel === undefined ? undefined : percentText(this.#panel.key)
-    const page = this.#cursors.length
-    return [
-      old !== undefined && staleNotice(old),
-      items.length === 0
-        ? h('p.empty', 'No matching keys.')
-        : h(
-            'ul.keylist',
-            items.map((item) => {
-              const key = documentBytes(item.key, item.keyEncoding)
-              const name = percentText(key)
-              return h(
-                'li',
-                { key: name },
-                h(
-                  'button',
-                  {
-                    type: 'button',
-                    title: `Revision ${item.revision}`,
-                    'aria-pressed': String(name === chosen),
-                    onclick: () => this.#select(key),
-                  },
-                  h('code', keyText(key)),
-                  h('span.muted.preview', item.preview),
-                ),
-              )
-            }),
-          ),
-      h(
-        'footer.pages',
-        button('Previous', () => this.#turnTo(this.#cursors.slice(0, -1)), { disabled: page === 1 }),
-        h('span.muted', `page ${page}`),
-        button('Next', () => next !== null && this.#turnTo([...this.#cursors, next]), { disabled: next === null }),
-      ),
-    ]
-  }
+/** Asks whether the prefix `NAME/` is a collection or a queue. Its raw keys are available even without an answer. */
+async function kindsOf(client: Client, prefix: string): Promise<Pick<Scope, 'kinds' | 'isKnown'>> {
+  const name = prefix.slice(0, -1)
+  const answers: (boolean | Failure)[] = await Promise.all([
+    readDefinition(client, utf8Bytes(name)).then((definition) => definition !== undefined, asFailure),
+  ])
+  const found = (['collection'] as const).filter((_, i) => answers[i] === true)
+  const isKnown = answers.every((answer) => typeof answer === 'boolean' || [400, 403, 413].includes(answer.status))
+  return { kinds: [...found, 'keys'], isKnown }
 }
 
 /** The table of open snapshots, with one row for each store that holds a part. */
@@ -367,55 +305,4 @@ class OpenSnapshotList {
       ]),
     )
   }
-}
-
-interface KeyPage {
-  readonly items: readonly (Entry & { readonly preview?: string | undefined })[]
-  readonly next: string | null
-  readonly old: Staleness | undefined
-}
-
-/**
- * Loads pages of keys with value previews. Values can be large, so a refresh reads them only if the page has changed.
- */
-class KeyPages {
-  readonly #client: Client
-  #versions = ''
-  #previews = new Map<string, string>()
-
-  constructor(client: Client) {
-    this.#client = client
-  }
-
-  async load(path: string): Promise<KeyPage> {
-    const page = await readKeyPage(this.#client, `${path}&keys_only=true`)
-    const versions = page.items.map(versionOf).join()
-    // Previews are optional. Skip them during an outage, and try again at the next refresh after a failure.
-    if (versions !== this.#versions && page.old === undefined)
-      await this.#loadPreviews(page.items, versions).catch(() => {})
-    return { ...page, items: page.items.map((item) => ({ ...item, preview: this.#previews.get(versionOf(item)) })) }
-  }
-
-  async #loadPreviews(items: readonly Entry[], versions: string): Promise<void> {
-    const keys = items.map(({ key, keyEncoding }) => documentBytes(key, keyEncoding)).sort(compareKeys)
-    const [first, last] = [keys[0], keys.at(-1)]
-    if (first === undefined || last === undefined) return
-    const page = await readKeyPage(this.#client, `kv?start=${percentText(first)}&end=${percentText(last)}%00`)
-    this.#previews = new Map(page.items.map((item) => [versionOf(item), previewOf(item)]))
-    this.#versions = versions
-  }
-}
-
-async function readKeyPage(client: Client, path: string): Promise<KeyPage> {
-  const { answer, old } = await readData(client, path)
-  return { ...(await whole(answer.json() as Promise<Omit<KeyPage, 'old'>>)), old }
-}
-
-function versionOf({ key, keyEncoding, revision }: Entry): string {
-  return JSON.stringify([key, keyEncoding, revision])
-}
-
-function previewOf({ value = '', encoding }: Entry): string {
-  if (encoding === 'base64') return `binary, ${bytes(atob(value).length)}`
-  return visible(value.slice(0, PREVIEW_CHARS)) + (value.length > PREVIEW_CHARS ? '…' : '')
 }

@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs'
 import { connect } from '../../../src/index.ts'
 import { picture, type Viewer } from '../../support/browser.ts'
 import { closeOutcome, type Story } from '../../support/gateway/console-story.ts'
+import { answering, keyRoute } from './data-page.ts'
 
 export function dataSteps({ cluster, viewer, step, visit }: Story): void {
   step('gives the key list the whole width until a key is chosen', async ({ page }) => {
@@ -42,7 +43,7 @@ export function dataSteps({ cluster, viewer, step, visit }: Story): void {
     await dialog.getByRole('button', { name: 'Save', exact: true }).click()
     await dialog.getByText('PRECONDITION_FAILED').waitFor()
     await page.keyboard.press('Escape')
-    await page.getByRole('button', { name: 'Discard' }).click()
+    await answering(page, true, () => page.getByRole('button', { name: 'Discard' }).click())
     await page.getByLabel('Value').getByText('of somebody else').waitFor()
     await page.getByRole('button', { name: 'Edit' }).click()
     await page.getByLabel('New value').fill('figs')
@@ -58,8 +59,9 @@ export function dataSteps({ cluster, viewer, step, visit }: Story): void {
     await closeOutcome(dialog)
     await page.getByText('The key does not exist.').waitFor()
     await page.getByRole('button', { name: 'New key' }).click()
-    await dialog.getByLabel('Key').fill('fruit/7')
-    await dialog.getByLabel('Value').fill('again')
+    await page.getByLabel('Key', { exact: true }).fill('fruit/7')
+    await page.getByLabel('New value').fill('again')
+    await page.getByRole('button', { name: 'Create' }).click()
     await dialog.getByText('if the key does not exist').waitFor()
     await dialog.getByRole('button', { name: 'Create' }).click()
     await closeOutcome(dialog)
@@ -139,8 +141,8 @@ export function dataSteps({ cluster, viewer, step, visit }: Story): void {
       await chooser.setFiles({ name, mimeType: 'image/png', buffer })
     }
     const dialog = page.getByRole('dialog')
-    const save = async (): Promise<void> => {
-      await dialog.getByRole('button', { name: 'Save', exact: true }).click()
+    const save = async (name = 'Save'): Promise<void> => {
+      await dialog.getByRole('button', { name, exact: true }).click()
       await dialog.getByText('Done.').waitFor()
       await closeOutcome(dialog)
     }
@@ -150,7 +152,7 @@ export function dataSteps({ cluster, viewer, step, visit }: Story): void {
     await choose("a cat's.png", every)
     await dialog.getByText('flotilla put --if-absent').waitFor()
     await dialog.getByText("< 'a cat'\\''s.png'").waitFor()
-    await save()
+    await save('Create')
     await page.getByRole('button', { name: 'Edit' }).waitFor()
     assert.deepEqual(await stored(), every)
 
@@ -219,5 +221,5 @@ export function dataSteps({ cluster, viewer, step, visit }: Story): void {
 }
 
 function expectAbsenceAndConflict(viewer: Viewer, key: string): void {
-  for (const status of [404, 412]) viewer.expectRefusal(status, `/kv64/${Buffer.from(key).toString('base64url')}`)
+  for (const status of [404, 412]) viewer.expectRefusal(status, keyRoute(key))
 }

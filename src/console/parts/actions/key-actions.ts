@@ -1,130 +1,166 @@
-/** Actions on keys. Each is conditional, so that it cannot overwrite a concurrent write. */
-import { type Child, h, type VirtualNode } from '../../dom/node.ts'
-import { bytes as size } from '../format.ts'
-import type { ChosenFile } from '../kv/files.ts'
+/**
+ * Actions on keys. Each is conditional, so that it cannot overwrite a concurrent write. A record is written through its
+ * collection, which maintains the indexes.
+ */
+import { type Child, h } from '../../dom/node.ts'
+import { recordBody } from '../collection/requests.ts'
+import { bytes as size, span } from '../format.ts'
 import { keyPath, keyText, utf8Bytes, utf8Text, visible } from '../kv/keys.ts'
+import type { Owner, RecordName } from '../kv/owner.ts'
 import type { Action, Plan } from './action.ts'
 import { keyArgument, separated } from './command.ts'
 
 /** Longer values are passed on standard input in the displayed command. */
 const ARGUMENT_CHARS_MAX = 200
 
-export interface Before {
-  readonly bytes: number
-  readonly revision: number
-  /** The remaining TTL in seconds, which saving preserves. Undefined if the key has none. */
-  readonly expiresIn: number | undefined
+export interface Target {
+  readonly key: Uint8Array
+  readonly owner: Owner | undefined
 }
 
-/** Replaces the displayed revision of a value. `file` names an uploaded file. */
+export interface Content {
+  readonly bytes: Uint8Array<ArrayBuffer>
+  /** The name of an uploaded file. */
+  readonly name?: string
+}
+
+/** Replaces a revision of a value, and keeps whichever TTL the key has by then. */
 export function saveAction(
-  key: Uint8Array,
-  value: Uint8Array<ArrayBuffer>,
-  before: Before,
-  done: () => void,
-  file?: string,
+  target: Target,
+  content: Content,
+  { bytes, revision }: { readonly bytes: Uint8Array; readonly revision: number },
 ): Action {
-  const ttl = before.expiresIn === undefined ? undefined : Math.max(1, before.expiresIn)
-  const flags = ['--if-revision', String(before.revision), ...(ttl === undefined ? [] : ['--ttl', String(ttl)])]
+  const { key, owner } = target
+  const plan: Plan | string =
+    owner?.kind === 'record'
+      ? recordPlan('put', owner, { ifRevision: revision, keepTtl: true }, content.bytes)
+      : {
+          method: 'PUT',
+          path: `${keyPath(key)}?keep_ttl=true`,
+          bytes: content.bytes,
+          headers: { 'If-Match': `"${revision}"` },
+          ...putCommand(key, content, ['--if-revision', String(revision), '--keep-ttl']),
+        }
   return {
-    title: 'Save the value',
-    about: ['Stores ', file === undefined ? 'the new value' : h('b', visible(file)), ' under ', keyNode(key), '.'],
+    title: `Save the ${owner?.kind === 'record' ? 'record' : 'value'}`,
+    about: ['Stores ', sourceNode(content), ' as ', targetNode(target), ', and keeps any TTL.'],
     verb: 'Save',
-    plan: () => ({
-      method: 'PUT',
-      path: ttl === undefined ? keyPath(key) : `${keyPath(key)}?ttl=${ttl}`,
-      bytes: value,
-      headers: { 'If-Match': `"${before.revision}"` },
-      ...putCommand(key, value, flags, file),
-    }),
+    plan: () => plan,
     dryRun: () =>
-      condition(
-        `The value (${size(before.bytes)}) will be replaced with ${size(value.length)}`,
-        `it still has revision ${before.revision}`,
+      preview(
+        target,
+        `The value (${size(bytes.length)}) will be replaced with ${size(content.bytes.length)}`,
+        `it still has revision ${revision}`,
+        content,
       ),
-    done,
   }
 }
 
-/** Stores a file under a key that must not exist. */
-export function uploadAction(key: Uint8Array, { name, bytes }: ChosenFile, done: () => void): Action {
+/** Stores a value under a key that must not exist. `ttl` is in seconds. */
+export function createAction(target: Target, content: Content, ttl?: number): Action {
+  const { key, owner } = target
+  const plan: Plan | string =
+    owner?.kind === 'record'
+      ? recordPlan('create', owner, { ttl }, content.bytes)
+      : {
+          method: 'PUT',
+          path: ttl === undefined ? keyPath(key) : `${keyPath(key)}?ttl=${ttl}`,
+          bytes: content.bytes,
+          headers: { 'If-None-Match': '*' },
+          ...putCommand(key, content, ['--if-absent', ...(ttl === undefined ? [] : ['--ttl', String(ttl)])]),
+        }
   return {
-    title: 'Store the file',
-    about: ['Stores ', h('b', visible(name)), ' under ', keyNode(key), '.'],
-    verb: 'Save',
-    plan: () => ({
-      method: 'PUT',
-      path: keyPath(key),
-      bytes,
-      headers: { 'If-None-Match': '*' },
-      ...putCommand(key, bytes, ['--if-absent'], name),
-    }),
-    dryRun: () => condition(`${size(bytes.length)} will be stored`, 'the key still does not exist'),
-    done,
+    title: `Create the ${nounOf(target)}`,
+    about: ['Stores ', sourceNode(content), ' as ', targetNode(target), '.'],
+    verb: 'Create',
+    plan: () => plan,
+    dryRun: () =>
+      preview(
+        target,
+        `${size(content.bytes.length)} will be stored${ttl === undefined ? '' : ` for ${span(ttl)}`}`,
+        `the ${nounOf(target)} does not exist`,
+        content,
+      ),
   }
 }
 
-export function deleteAction(key: Uint8Array, revision: number, done: () => void): Action {
+export function deleteAction(target: Target, revision: number): Action {
+  const { key, owner } = target
   const { word, flags } = keyArgument(key)
   return {
-    title: 'Delete the key',
-    about: ['Deletes ', keyNode(key), ' and its value.'],
+    title: `Delete the ${nounOf(target)}`,
+    about: ['Deletes ', targetNode(target), '.'],
     verb: 'Delete',
     isDangerous: true,
-    plan: () => ({
-      method: 'DELETE',
-      path: keyPath(key),
-      headers: { 'If-Match': `"${revision}"` },
-      command: ['del', '--if-revision', String(revision), ...flags, ...separated([word])],
-    }),
-    dryRun: () => condition('The key will be deleted', `it still has revision ${revision}`),
-    done,
+    plan: () =>
+      owner?.kind === 'record'
+        ? recordPlan('del', owner, { ifRevision: revision })
+        : {
+            method: 'DELETE',
+            path: keyPath(key),
+            headers: { 'If-Match': `"${revision}"` },
+            command: ['del', '--if-revision', String(revision), ...flags, ...separated([word])],
+          },
+    dryRun: () => preview(target, `The ${nounOf(target)} will be deleted`, `it still has revision ${revision}`),
   }
 }
 
-export function createAction(prefix: string, done: () => void): Action {
-  return {
-    title: 'New key',
-    about: 'Creates a key with a text value.',
-    verb: 'Create',
-    fields: [
-      { kind: 'text', name: 'key', label: 'Key', initial: prefix },
-      { kind: 'text', name: 'value', label: 'Value', initial: '' },
-    ],
-    plan: ({ key = '', value = '' }) => {
-      if (key === '') return 'The key must not be empty.'
-      const keyBytes = utf8Bytes(key)
-      const valueBytes = utf8Bytes(value)
-      return {
-        method: 'PUT',
-        path: keyPath(keyBytes),
-        bytes: valueBytes,
-        headers: { 'If-None-Match': '*' },
-        ...putCommand(keyBytes, valueBytes, ['--if-absent']),
-      }
-    },
-    dryRun: ({ value = '' }) => condition(`${size(utf8Bytes(value).length)} will be stored`, 'the key does not exist'),
-    done,
-  }
+function recordPlan(route: string, record: RecordName, options: object, value?: Uint8Array): Plan | string {
+  const body = recordBody(record, options, value)
+  if (body === undefined) return 'A record of a collection must be valid JSON.'
+  const bytes = utf8Bytes(body)
+  return { method: 'POST', path: `collections/${route}`, bytes, curl: ['--json', argumentOf(bytes) ?? '@-'] }
 }
 
-function condition(description: string, when: string): Child {
-  return h('p', description, ', if ', when, '. Otherwise nothing happens.')
+function preview({ owner }: Target, description: string, when: string, content?: Content): Child {
+  const text = owner?.kind === 'record' && content !== undefined ? utf8Text(content.bytes) : undefined
+  return [
+    h('p', description, ', if ', when, '. Otherwise nothing happens.'),
+    owner?.kind === 'record' && h('p', 'The indexes are updated in the same transaction.'),
+    text !== text?.trim() && h('p', 'The white space before and after the record is not stored.'),
+    ownerWarning(owner),
+  ]
 }
 
-function keyNode(key: Uint8Array): VirtualNode {
-  return h('code', keyText(key))
+/** Explains how a raw write of the key could damage a collection. */
+export function ownerWarning(owner: Owner | undefined): Child {
+  if (owner === undefined || owner.kind === 'record') return null
+  const name = h('code', keyText(owner.collection))
+  return h(
+    'p.notice.warn',
+    owner.kind === 'index'
+      ? ['The collection ', name, ' maintains this key. Changing it can break its indexes.']
+      : ['This token cannot tell whether ', name, ' is a collection. If it is, a change here bypasses its indexes.'],
+  )
+}
+
+function nounOf({ owner }: Target): string {
+  return owner?.kind === 'record' ? 'record' : 'key'
+}
+
+function sourceNode({ name }: Content): Child {
+  return name === undefined ? 'the new value' : h('b', visible(name))
+}
+
+function targetNode({ key, owner }: Target): Child {
+  if (owner?.kind !== 'record') return ['the key ', h('code', keyText(key))]
+  const [id, collection] = [utf8Bytes(owner.id), owner.collection].map((bytes) => h('code', keyText(bytes)))
+  return ['the record ', id, ' of the collection ', collection]
 }
 
 function putCommand(
   key: Uint8Array,
-  value: Uint8Array,
+  { bytes, name }: Content,
   conditions: readonly string[],
-  file?: string,
 ): Pick<Plan, 'command' | 'input'> {
   const { word, flags } = keyArgument(key)
-  const text = file === undefined ? utf8Text(value) : undefined
-  const isArgument = text !== undefined && text.length <= ARGUMENT_CHARS_MAX && !/\p{Cc}/u.test(text)
-  const command = ['put', ...conditions, ...flags, ...separated([word, isArgument ? text : '-'])]
-  return file === undefined ? { command } : { command, input: visible(file) }
+  const value = name === undefined ? argumentOf(bytes) : undefined
+  const command = ['put', ...conditions, ...flags, ...separated([word, value ?? '-'])]
+  return name === undefined ? { command } : { command, input: visible(name) }
+}
+
+/** Returns undefined unless a command line can show the bytes as they are. */
+function argumentOf(bytes: Uint8Array): string | undefined {
+  const text = utf8Text(bytes)
+  return text !== undefined && text.length <= ARGUMENT_CHARS_MAX && keyText(bytes) === text ? text : undefined
 }

@@ -6,9 +6,9 @@ import type { Context } from '../../app/page.ts'
 import { type Child, h, type VirtualNode } from '../../dom/node.ts'
 import { badge, button, card, timestampNode } from '../components.ts'
 import { documentBytes, keyText, percentText, utf8Bytes } from './keys.ts'
+import { previewOf } from './value-text.ts'
 
 const SHOWN_MAX = 50
-const VALUE_CHARS_MAX = 120
 
 interface Seen {
   readonly id: string
@@ -106,8 +106,6 @@ export class LiveChanges {
 
 function row({ id, type, ts, change }: Seen, nowMs: number): VirtualNode {
   const { key = '', keyEncoding, value, encoding, expired } = change
-  const text = value === undefined ? '' : keyText(documentBytes(value, encoding))
-  const shown = text.length > VALUE_CHARS_MAX ? `${text.slice(0, VALUE_CHARS_MAX)} …` : text
   return h(
     'li',
     { key: id },
@@ -117,7 +115,7 @@ function row({ id, type, ts, change }: Seen, nowMs: number): VirtualNode {
       'span.what',
       h('code', keyText(documentBytes(key, keyEncoding))),
       ' ',
-      h('span.muted', expired === true ? 'expired' : shown),
+      h('span.muted', expired === true ? 'expired' : value !== undefined && previewOf(value, encoding)),
     ),
   )
 }

@@ -6,8 +6,10 @@
 const UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 const ENCODER = new TextEncoder()
 
-/** Control and formatting characters, line separators, and spaces other than U+0020. */
-const INVISIBLE = /[\p{C}\p{Zl}\p{Zp}]|(?! )\p{Zs}/gu
+/** Control, formatting and zero-width characters, line separators, and spaces other than U+0020. */
+export const INVISIBLE = /(?! )[\p{C}\p{Z}\p{Default_Ignorable_Code_Point}]/gu
+/** Spaces that a page would collapse or that have nothing beside them, and a backslash that would read as an escape. */
+const AMBIGUOUS = /(?<![^ ]) | (?![^ ])|\\(?=x[0-9a-f]{2}|u\{)/g
 
 /** Decodes percent-encoded text. Returns undefined if an escape is malformed. */
 export function percentBytes(text: string): Uint8Array<ArrayBuffer> | undefined {
@@ -50,20 +52,33 @@ export function utf8Bytes(text: string): Uint8Array<ArrayBuffer> {
   return ENCODER.encode(text)
 }
 
-/** Formats bytes as one line, with escapes such as `\xff` for non-text bytes. */
+/** Formats bytes as one line, with escapes such as `\xff`. Different keys yield different text. */
 export function keyText(bytes: Uint8Array): string {
   const text = utf8Text(bytes)
-  if (text !== undefined) return visible(text)
-  return [...bytes]
-    .map((byte) => (byte > 0x20 && byte < 0x7f ? String.fromCharCode(byte) : `\\x${hexByte(byte)}`))
-    .join('')
+  if (text === undefined)
+    return byteString(bytes)
+      .replace(AMBIGUOUS, escaped)
+      .replace(/[^!-~]/g, (byte) => `\\x${hexByte(byte.charCodeAt(0))}`)
+  const shown = visible(text.replace(AMBIGUOUS, escaped))
+  // A letter with a combining mark looks like its composed form.
+  return text === text.normalize() ? shown : shown.replace(/\p{M}/gu, escaped)
 }
 
 export function visible(text: string): string {
-  return text.replace(INVISIBLE, (character) => {
-    const code = character.codePointAt(0) ?? 0
-    return code < 0x100 ? `\\x${hexByte(code)}` : `\\u{${code.toString(16)}}`
-  })
+  return text.replace(INVISIBLE, escaped)
+}
+
+/** `\x` always stands for one byte, and `\u` for a character of several. */
+function escaped(character: string): string {
+  const code = character.codePointAt(0) ?? 0
+  return code < 0x80 ? `\\x${hexByte(code)}` : `\\u{${code.toString(16)}}`
+}
+
+/** Returns one character for each byte. */
+export function byteString(bytes: Uint8Array): string {
+  let text = ''
+  for (const byte of bytes) text += String.fromCharCode(byte)
+  return text
 }
 
 /** Formats a shard bound, using "lowest" or "highest" for an open end. */
@@ -83,9 +98,7 @@ export function base64Bytes(text: string): Uint8Array<ArrayBuffer> {
 }
 
 export function base64Text(bytes: Uint8Array): string {
-  let text = ''
-  for (const byte of bytes) text += String.fromCharCode(byte)
-  return btoa(text)
+  return btoa(byteString(bytes))
 }
 
 /** Uses the base64url route, which browsers and proxies do not normalise. */

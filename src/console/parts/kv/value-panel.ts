@@ -1,24 +1,25 @@
 /**
- * Displays and edits one value as text, JSON or hex. A draft survives refreshes, and saving it fails if the key has
- * changed since editing began.
+ * Displays and edits one value. A draft survives refreshes and the deletion of its key, and saving it fails if the key
+ * has changed since editing began.
  */
 import { asFailure, bytesOf, type Failure } from '../../api/client.ts'
 import { readData, type Staleness } from '../../api/reads.ts'
 import type { Context } from '../../app/page.ts'
 import { link } from '../../app/route.ts'
 import { type Child, h, type VirtualNode } from '../../dom/node.ts'
-import { type Action, act } from '../actions/action.ts'
-import { type Before, deleteAction, saveAction, uploadAction } from '../actions/key-actions.ts'
-import { button, choices, facts, failureNotice, staleNotice, textOf } from '../components.ts'
-import { bytes as size } from '../format.ts'
+import type { Action } from '../actions/action.ts'
+import { createAction, deleteAction, ownerWarning, saveAction, type Target } from '../actions/key-actions.ts'
+import { button, choices, facts, failureNotice, staleNotice } from '../components.ts'
+import { bytes as size, span } from '../format.ts'
+import { Draft } from './draft.ts'
 import { fileNameOf } from './file-name.ts'
 import { type ChosenFile, saveFile, uploadButton } from './files.ts'
-import { hexBytes, hexDump, hexText, keyPath, keyText, percentText, utf8Bytes, utf8Text } from './keys.ts'
+import { compareKeys, keyPath, keyText, percentText, utf8Text } from './keys.ts'
+import { type Owner, ownerOf } from './owner.ts'
+import { mayDrop, type Panel, panelFrame, Writer } from './panel.ts'
+import { bestForm, FORMS, type Form, formed, valueNodes } from './value-text.ts'
 
-type Form = 'text' | 'json' | 'hex'
-
-/** Larger values are truncated for display and cannot be edited. */
-const SHOWN_BYTES_MAX = 64 * 1024
+const EDITED_BYTES_MAX = 64 * 1024
 
 interface Stored {
   readonly bytes: Uint8Array<ArrayBuffer>
@@ -26,249 +27,192 @@ interface Stored {
   /** The remaining TTL in seconds, if any. */
   readonly expiresIn: number | undefined
   readonly shard: string
-  readonly epoch: string
 }
 
-interface Draft {
+interface Editing {
   readonly basedOn: Stored
-  form: Form
-  text: string
+  readonly draft: Draft
 }
 
-export class ValuePanel {
-  readonly key: Uint8Array<ArrayBuffer>
+export class ValuePanel implements Panel {
+  readonly key: Uint8Array
   readonly #context: Context
   readonly #changed: () => void
+  readonly #writer: Writer
   #stored: Stored | undefined
+  #owner: Owner | undefined
   /** Set if the value came from a stale read. */
   #old: Staleness | undefined
   #isAbsent = false
   #failure: Failure | undefined
+  /** Reads are numbered, so that a slow one cannot replace the result of a later one. */
+  #reads = 0
+  #shownRead = 0
   #form: Form | undefined
-  #draft: Draft | undefined
+  /** Formatting a large value is too slow for every frame. */
+  #formatted: { readonly bytes: Uint8Array; readonly form: Form; readonly nodes: Child } | undefined
+  #editing: Editing | undefined
   /** Why the last selected file was rejected. */
   #rejection: string | undefined
 
   /** `changed` is called after a save or delete. */
-  constructor(context: Context, key: Uint8Array<ArrayBuffer>, changed: () => void) {
+  constructor(context: Context, key: Uint8Array, changed: () => void) {
     this.#context = context
     this.key = key
     this.#changed = changed
+    this.#writer = new Writer(context)
+  }
+
+  get hasDraft(): boolean {
+    return this.#editing?.draft.isChanged === true
   }
 
   async refresh(): Promise<void> {
-    try {
-      const { answer, old } = await readData(this.#context.client, keyPath(this.key), '*/*')
-      const expiresIn = answer.headers.get('Flotilla-Expires-In')
-      this.#stored = {
-        bytes: await bytesOf(answer),
-        revision: Number(answer.headers.get('Flotilla-Revision')),
-        expiresIn: expiresIn === null ? undefined : Number(expiresIn),
-        shard: answer.headers.get('Flotilla-Shard') ?? '',
-        epoch: answer.headers.get('Flotilla-Epoch') ?? '',
-      }
-      this.#old = old
+    const read = ++this.#reads
+    const [result, owner] = await Promise.all([
+      this.#read().catch(asFailure),
+      // Here the owner is only displayed. A write looks it up again.
+      ownerOf(this.#context.client, this.key).catch((error: unknown) => asFailure(error) && this.#owner),
+    ])
+    if (read < this.#shownRead) return
+    this.#shownRead = read
+    this.#owner = owner
+    if ('stored' in result) {
+      this.#stored = result.stored
+      this.#old = result.old
       this.#isAbsent = false
       this.#failure = undefined
-    } catch (error) {
-      const failure = asFailure(error)
-      this.#isAbsent = failure.code === 'KEY_NOT_FOUND'
-      this.#failure = this.#isAbsent ? undefined : failure
-      if (this.#isAbsent) this.#stored = undefined
-    }
+    } else if (result.code === 'KEY_NOT_FOUND') {
+      this.#stored = undefined
+      this.#isAbsent = true
+      this.#failure = undefined
+    } else this.#failure = result
     this.#context.redraw()
   }
 
+  async #read(): Promise<{ readonly stored: Stored; readonly old: Staleness | undefined }> {
+    const { answer, old } = await readData(this.#context.client, keyPath(this.key), '*/*')
+    const expiresIn = answer.headers.get('Flotilla-Expires-In')
+    const stored = {
+      bytes: await bytesOf(answer),
+      revision: Number(answer.headers.get('Flotilla-Revision')),
+      expiresIn: expiresIn === null ? undefined : Number(expiresIn),
+      shard: answer.headers.get('Flotilla-Shard') ?? '',
+    }
+    return { stored, old }
+  }
+
   render(): Child {
-    const stored = this.#stored
-    return h(
-      'div.value-panel',
-      {
-        key: percentText(this.key),
-        // The panel may open off-screen, in a long list or on a phone.
-        mounted: (element) => {
-          ;(element as HTMLElement).scrollIntoView({ block: 'nearest' })
-          return undefined
-        },
-      },
+    const [stored, editing] = [this.#stored, this.#editing]
+    return panelFrame(
+      percentText(this.key),
+      () => this.#editing !== undefined,
       h('h2', h('code', keyText(this.key))),
       this.#failure !== undefined && failureNotice(this.#failure),
       this.#old !== undefined && this.#failure === undefined && !this.#isAbsent && staleNotice(this.#old),
-      this.#isAbsent && [
-        h('p.empty', 'The key does not exist.'),
-        h(
-          'div.row',
-          this.#upload((file) => uploadAction(this.key, file, this.#changed)),
-        ),
-      ],
       this.#rejection !== undefined && h('p.notice.warn', { role: 'alert' }, this.#rejection),
-      stored !== undefined && this.#render(stored),
+      ownerWarning(this.#owner),
+      stored !== undefined && this.#facts(stored),
+      this.#writer.render(),
+      editing !== undefined && this.#editor(editing),
+      editing === undefined && stored !== undefined && this.#view(stored),
+      editing === undefined &&
+        this.#isAbsent && [h('p.empty', 'The key does not exist.'), h('div.row', this.#upload(createAction))],
     )
   }
 
-  #render(stored: Stored): Child {
-    const draft = this.#draft
-    return [
-      facts(
-        ['Revision', stored.revision],
-        ...(stored.expiresIn === undefined ? [] : [['Expires in', `${stored.expiresIn} s`] as const]),
-        ['Size', size(stored.bytes.length)],
-        ['Shard', h('a', { href: link('shards', stored.shard) }, stored.shard)],
-      ),
-      draft === undefined ? this.#view(stored) : this.#editor(stored, draft),
-    ]
+  #facts({ revision, expiresIn, bytes, shard }: Stored): VirtualNode {
+    const collection = this.#owner?.kind === 'record' ? this.#owner.collection : undefined
+    const name = collection && utf8Text(collection)
+    const href = name && link('data', '', { prefix: `${name}/`, key: percentText(this.key) })
+    return facts(
+      ['Revision', revision],
+      ...(expiresIn === undefined ? [] : [['Expires in', span(expiresIn)] as const]),
+      ['Size', size(bytes.length)],
+      ['Shard', h('a', { href: link('shards', shard) }, shard)],
+      ...(collection === undefined ? [] : [['Collection', h('a', { href }, keyText(collection))] as const]),
+    )
   }
 
   #view(stored: Stored): Child {
-    const form = this.#form ?? bestForm(stored.bytes)
-    const shownBytes = stored.bytes.subarray(0, SHOWN_BYTES_MAX)
-    const isWhole = shownBytes.length === stored.bytes.length
-    const text = formed(shownBytes, form)
+    const { bytes, revision } = stored
+    const form = this.#form ?? bestForm(bytes)
+    const isEditable = bytes.length <= EDITED_BYTES_MAX
+    const edit = (): void => {
+      this.#editing = { basedOn: stored, draft: new Draft(bytes, formed(bytes, form) ? form : bestForm(bytes)) }
+    }
+    if (this.#formatted?.form !== form || compareKeys(this.#formatted.bytes, bytes) !== 0)
+      this.#formatted = { bytes, form, nodes: valueNodes(bytes, form) }
     return [
       h(
         'div.row',
-        this.#choices(form, (chosen) => {
+        choices<Form>('Shown as', FORMS, form, (chosen) => {
           this.#form = chosen
         }),
-        button('Edit', () => this.#edit(stored, form), { disabled: !isWhole }),
-        button('Download', () => saveFile(stored.bytes, fileNameOf(keyText(this.key)))),
-        this.#upload((file) => saveAction(this.key, file.bytes, beforeOf(stored), this.#changed, file.name)),
-        button('Delete …', () => act(this.#context, deleteAction(this.key, stored.revision, this.#changed))),
+        button('Edit', edit, { disabled: !isEditable }),
+        button('Download', () => saveFile(bytes, fileNameOf(keyText(this.key)))),
+        this.#upload((target, file) => saveAction(target, file, stored)),
+        button('Delete …', () => void this.#writer.offer(this.key, (to) => deleteAction(to, revision), this.#changed)),
       ),
-      text === undefined
-        ? h('p.muted', form === 'json' ? 'The value is not valid JSON.' : 'The value is not valid UTF-8.')
-        : h(
-            'pre.stored',
-            { class: form, tabindex: '0', 'aria-label': 'Value' },
-            text === '' ? h('span.muted', 'empty') : text,
-          ),
-      !isWhole &&
+      this.#formatted.nodes,
+      !isEditable &&
         h(
           'p.muted',
-          `Showing the first ${size(SHOWN_BYTES_MAX)}. To edit a larger value, download it and upload the changed file.`,
+          `The editor takes ${size(EDITED_BYTES_MAX)}. To edit a larger value, download it and upload the changed file.`,
         ),
     ]
   }
 
   /** The upload is conditional on the revision that was displayed when the button was pressed. */
-  #upload(actionOf: (file: ChosenFile) => Action): VirtualNode {
+  #upload(actionOf: (target: Target, file: ChosenFile) => Action): VirtualNode {
     return uploadButton('Upload …', (file) => {
       this.#rejection = typeof file === 'string' ? file : undefined
-      if (typeof file !== 'string') act(this.#context, actionOf(file))
+      if (typeof file !== 'string') void this.#writer.offer(this.key, (target) => actionOf(target, file), this.#changed)
       this.#context.redraw()
     })
   }
 
-  #choices(form: Form, choose: (form: Form) => void): VirtualNode {
-    return choices<Form>(
-      'Shown as',
-      [
-        { value: 'text', label: 'Text' },
-        { value: 'json', label: 'JSON' },
-        { value: 'hex', label: 'Hex' },
-      ],
-      form,
-      choose,
-    )
-  }
-
-  #edit(stored: Stored, form: Form): void {
-    const possible = formed(stored.bytes, form) === undefined ? bestForm(stored.bytes) : form
-    this.#draft = { basedOn: stored, form: possible, text: editable(stored.bytes, possible) }
-  }
-
-  #editor(stored: Stored, draft: Draft): Child {
-    const value = draftBytes(draft)
-    const { basedOn } = draft
-    const isOutdated = basedOn.revision !== stored.revision
+  #editor(editing: Editing): Child {
+    const { basedOn, draft } = editing
+    const isNew = this.#isAbsent
+    const revision = this.#stored?.revision ?? basedOn.revision
+    const isValid = typeof draft.value !== 'string' && !(isNew && typeof draft.ttl === 'string')
     return [
-      this.#choices(draft.form, (form) => {
-        if (value instanceof Uint8Array && formed(value, form) !== undefined) {
-          draft.form = form
-          draft.text = editable(value, form)
-        }
-      }),
-      h('textarea', {
-        rows: 14,
-        spellcheck: 'false',
-        autofocus: true,
-        'aria-label': 'New value',
-        value: draft.text,
-        oninput: (event: Event) => {
-          draft.text = textOf(event)
-        },
-      }),
-      typeof value === 'string' && h('p.notice.warn', value),
-      isOutdated &&
+      draft.render({ isNew, takesFocus: true }),
+      isNew && h('p.notice.warn', 'The key was deleted or expired while you were editing. You can create it again.'),
+      revision !== basedOn.revision &&
         h(
           'p.notice.warn',
-          `The key changed from revision ${basedOn.revision} to ${stored.revision} while you were editing, so saving will fail.`,
+          `The key changed from revision ${basedOn.revision} to ${revision} while you were editing, so saving will fail.`,
         ),
       h(
         'div.row',
-        button('Save …', () => value instanceof Uint8Array && this.#save(draft, value), {
+        { key: 'editing' },
+        button(isNew ? 'Create …' : 'Save …', () => this.#save(editing, isNew), {
           class: 'primary',
-          disabled: typeof value === 'string',
+          disabled: !isValid,
         }),
         button('Discard', () => {
-          this.#draft = undefined
+          if (mayDrop(this)) this.#editing = undefined
         }),
       ),
     ]
   }
 
-  #save({ basedOn }: Draft, value: Uint8Array<ArrayBuffer>): void {
-    act(
-      this.#context,
-      saveAction(this.key, value, beforeOf(basedOn), () => {
-        this.#draft = undefined
+  #save(editing: Editing, isNew: boolean): void {
+    const { value: bytes } = editing.draft
+    const ttl = isNew ? editing.draft.ttl : undefined
+    if (typeof bytes === 'string' || typeof ttl === 'string') return
+    void this.#writer.offer(
+      this.key,
+      (target) => (isNew ? createAction(target, { bytes }, ttl) : saveAction(target, { bytes }, editing.basedOn)),
+      () => {
+        // Typing can continue while the dialog is opening, or after it was closed.
+        const now = editing.draft.value
+        if (this.#editing === editing && typeof now !== 'string' && compareKeys(now, bytes) === 0)
+          this.#editing = undefined
         this.#changed()
-      }),
+      },
     )
-  }
-}
-
-function beforeOf({ bytes, revision, expiresIn }: Stored): Before {
-  return { bytes: bytes.length, revision, expiresIn }
-}
-
-function bestForm(bytes: Uint8Array): Form {
-  const text = utf8Text(bytes)
-  if (text === undefined) return 'hex'
-  return /^\s*[[{]/.test(text) && formed(bytes, 'json') !== undefined ? 'json' : 'text'
-}
-
-/** Returns undefined if the bytes are invalid in this format. */
-function formed(bytes: Uint8Array, form: Form): string | undefined {
-  if (form === 'hex') return hexDump(bytes, SHOWN_BYTES_MAX)
-  const text = utf8Text(bytes)
-  if (text === undefined || form === 'text') return text
-  try {
-    return JSON.stringify(JSON.parse(text), null, 2)
-  } catch {
-    // Not JSON.
-    return undefined
-  }
-}
-
-function editable(bytes: Uint8Array, form: Form): string {
-  return form === 'hex' ? hexText(bytes) : (formed(bytes, form) ?? '')
-}
-
-/** Returns a draft's bytes, or a validation message. */
-function draftBytes({ form, text }: Draft): Uint8Array<ArrayBuffer> | string {
-  switch (form) {
-    case 'text':
-      return utf8Bytes(text)
-    case 'hex':
-      return hexBytes(text) ?? 'The value must consist of pairs of hex digits.'
-    case 'json':
-      try {
-        JSON.parse(text)
-      } catch (error) {
-        // The browser's message locates the syntax error.
-        return `Invalid JSON: ${String(error instanceof Error ? error.message : error)}`
-      }
-      return utf8Bytes(text)
   }
 }

@@ -163,7 +163,16 @@ const CONTENT_TYPES: Readonly<Record<string, string>> = {
 }
 
 /** In cascade order. */
-const STYLES = ['base.css', 'controls.css', 'parts.css', 'dialogs.css', 'views.css', 'charts.css', 'narrow.css']
+const STYLES = [
+  'base.css',
+  'controls.css',
+  'parts.css',
+  'dialogs.css',
+  'views.css',
+  'data.css',
+  'charts.css',
+  'narrow.css',
+]
 
 /**
  * Loads the console's modules and static assets into memory. Requests only look up this map and never reach the file

@@ -1,0 +1,44 @@
+/** The Data page recognises the keys of collections, and builds the requests for their records. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { listBody, queryOf, recordBody } from '../../../../src/console/parts/collection/requests.ts'
+import { keyText, utf8Bytes } from '../../../../src/console/parts/kv/keys.ts'
+import { possibleOwners } from '../../../../src/console/parts/kv/owner.ts'
+
+function ownersOf(key: string): string[] {
+  return possibleOwners(Buffer.from(key, 'latin1')).map(
+    (owner) => `${owner.kind} ${keyText(owner.collection)}${owner.kind === 'record' ? ` ${owner.id}` : ''}`,
+  )
+}
+
+test('a key may belong to each collection whose records or indexes enclose it', () => {
+  assert.deepEqual(ownersOf('t/users/id/a/id/b'), ['record t/users a/id/b', 'record t/users/id/a b'])
+  assert.deepEqual(ownersOf('users/_ix/definition'), ['index users'])
+  assert.deepEqual(ownersOf('\xff/users/id/1'), ['record \\xff/users 1'])
+  for (const key of ['users/1', 'id/1', '/id/1', 'a//id/1', 'users/id/', 'users/id/\xff'])
+    assert.deepEqual(ownersOf(key), [])
+})
+
+test('a record is spliced into its request, and cannot add fields to it', () => {
+  const record = { collection: utf8Bytes('users'), id: '"' }
+  assert.equal(
+    recordBody(record, { ifRevision: 7, ttl: undefined }, utf8Bytes('{"n": 19.90}\n')),
+    '{"collection":"users","id":"\\"","ifRevision":7,"value":{"n": 19.90}}',
+  )
+  assert.equal(
+    recordBody({ collection: Uint8Array.of(0xff, 0x75), id: '1' }, {}),
+    '{"collection":"/3U=","keyEncoding":"base64","id":"1"}',
+  )
+  for (const value of [utf8Bytes('{},"id":"other"'), Uint8Array.of(0xff), new Uint8Array()])
+    assert.equal(recordBody(record, {}, value), undefined)
+})
+
+test('typed values of a query keep their digits, and are strings unless they are JSON scalars', () => {
+  const body = (link: string): string => listBody(queryOf(new URLSearchParams(link)), { cursor: undefined, limit: 1 })
+  assert.equal(
+    body('prefix=p&index=i&where.a.b=1234567890123456789&where.c="42"&where.d=007&where.e=&from=true&to=null'),
+    '{"limit":1,"index":"i","where":{"a.b":1234567890123456789,"c":"42","d":"007"},"from":true,"to":"null"}',
+  )
+  assert.equal(body('index=i&startsWith=4'), '{"limit":1,"index":"i","startsWith":"4"}')
+  assert.equal(body('from=1&to="a","b"'), '{"limit":1,"from":"1","to":"\\"a\\",\\"b\\""}')
+})

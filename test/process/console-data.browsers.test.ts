@@ -1,0 +1,17 @@
+/** Edits keys, records and jobs on the Data page in a real browser. Screenshots go to `.artifacts/console`. */
+import { describe } from 'node:test'
+import { CHROMIUM_ABSENT, findChromium } from '../support/browser.ts'
+import { consoleStory } from '../support/gateway/console-story.ts'
+import { collectionSteps } from './console/collection-steps.ts'
+import { editingSteps } from './console/editing-steps.ts'
+import { listingSteps } from './console/listing-steps.ts'
+
+const CHROMIUM = findChromium()
+if (CHROMIUM === undefined) console.log(CHROMIUM_ABSENT)
+
+describe('the console’s Data page', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false }, () => {
+  const story = consoleStory({ shards: 2 })
+  editingSteps(story)
+  listingSteps(story)
+  collectionSteps(story)
+})
