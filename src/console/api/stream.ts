@@ -49,16 +49,18 @@ export type StreamState = 'connecting' | 'live' | 'lost'
 
 export interface Follower {
   take(messages: readonly StreamedMessage[]): void
-  state(state: StreamState): void
+  /** With `refusal`, the stream is lost for good. */
+  state(state: StreamState, refusal?: Failure): void
 }
 
 const RETRY_MS = 2_000
 
-/** Streams until the returned function is called. Retries after any failure, including a rejected token. */
+/** Streams until the returned function is called. Retries after any failure, unless the token may not read the stream. */
 export function follow(client: Client, world: World, path: string, follower: Follower): () => void {
   const over = new AbortController()
   let cancelRetry: (() => void) | undefined
   let lastId = ''
+  let refusal: Failure | undefined
   const read = async (): Promise<void> => {
     const splitter = new MessageSplitter()
     const decoder = new TextDecoder()
@@ -78,16 +80,16 @@ export function follow(client: Client, world: World, path: string, follower: Fol
   const attempt = (): void => {
     read()
       .catch((error: unknown) => {
-        // Reconnect after any operational error. The session reports authentication failures.
         if (!(error instanceof Failure) && !(error instanceof DOMException) && !(error instanceof TypeError))
           throw error
         // The resume position has been compacted or did not fit in an id, so continue from the present.
         if (error instanceof Failure && (error.status === 410 || error.status === 400)) lastId = ''
+        if (error instanceof Failure && (error.status === 401 || error.status === 403)) refusal = error
       })
       .finally(() => {
         if (over.signal.aborted) return
-        follower.state('lost')
-        cancelRetry = world.after(RETRY_MS, attempt)
+        follower.state('lost', refusal)
+        if (refusal === undefined) cancelRetry = world.after(RETRY_MS, attempt)
       })
   }
   follower.state('connecting')

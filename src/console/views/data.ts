@@ -274,16 +274,18 @@ async function kindsOf(client: Client, prefix: string): Promise<Pick<Scope, 'kin
 
 /** The table of open snapshots, with one row for each store that holds a part. */
 class OpenSnapshotList {
+  readonly #context: Context
   readonly #loaded
   readonly #pager = new Pager()
 
   constructor(context: Context) {
+    this.#context = context
     this.#loaded = new Loaded(context, 'open snapshots', () => context.client.json<OpenSnapshots>('admin/snapshots'))
   }
 
   /** A token without the admin role can browse data, but cannot list snapshots. */
   get #isDenied(): boolean {
-    return this.#loaded.failure?.status === 403
+    return this.#context.access.role !== 'admin'
   }
 
   async refresh(): Promise<void> {

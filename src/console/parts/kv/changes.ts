@@ -1,10 +1,11 @@
 /** A live list of key changes. It starts only on request, because a watch makes the stores retain their changes. */
 
+import type { Failure } from '../../api/client.ts'
 import type { Change } from '../../api/shapes.ts'
 import { follow, type StreamedMessage, type StreamState } from '../../api/stream.ts'
 import type { Context } from '../../app/page.ts'
 import { type Child, h, type VirtualNode } from '../../dom/node.ts'
-import { badge, button, card, timestampNode } from '../components.ts'
+import { badge, button, card, failureNotice, timestampNode } from '../components.ts'
 import { documentBytes, keyText, percentText, utf8Bytes } from './keys.ts'
 import { previewOf } from './value-text.ts'
 
@@ -29,6 +30,7 @@ export class LiveChanges {
   readonly #changed: () => void
   #stop: (() => void) | undefined
   #state: StreamState = 'connecting'
+  #refusal: Failure | undefined
   #seen: readonly Seen[] = []
   #prefix = ''
 
@@ -66,6 +68,7 @@ export class LiveChanges {
 
   render(): Child {
     if (this.#stop === undefined) return null
+    if (this.#refusal !== undefined) return card('Changes', failureNotice(this.#refusal))
     const nowMs = this.#context.world.nowMs()
     const rows = this.#seen.map((seen) => row(seen, nowMs))
     return card(
@@ -82,8 +85,9 @@ export class LiveChanges {
     const path = prefix === '' ? 'watch' : `watch?prefix=${percentText(utf8Bytes(prefix))}`
     this.#stop = follow(client, world, path, {
       take: (messages) => this.#take(messages),
-      state: (state) => {
+      state: (state, refusal) => {
         this.#state = state
+        this.#refusal = refusal
         redraw()
       },
     })
