@@ -20,7 +20,7 @@ export class FilteredLog<Value> {
     fetch: (query: Readonly<Record<string, string>>) => Promise<Value>,
   ) {
     this.place = new Place(route, context.rename)
-    this.pager = new Pager(true)
+    this.pager = new Pager(this.place, true)
     this.filters = new Filters(filters, this.place, context.world.nowMs, () => {
       this.pager.reset()
       void this.loaded.load()

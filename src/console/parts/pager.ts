@@ -1,15 +1,22 @@
 /** Client-side pagination, which keeps long tables usable on small screens. */
+import type { Place } from '../app/route.ts'
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
 
 const PAGE_ROWS = 25
 
 export class Pager {
   readonly #isHeld: boolean
-  #page = 0
+  readonly #place: Place | undefined
+  #page: number
 
-  /** With `isHeld`, updates pause beyond the first page, so that new rows do not shift the ones being read. */
-  constructor(isHeld = false) {
+  /**
+   * The link holds the page, if `place` is given. With `isHeld`, updates pause beyond the first page, so that new rows do
+   * not shift the ones being read.
+   */
+  constructor(place?: Place, isHeld = false) {
     this.#isHeld = isHeld
+    this.#place = place
+    this.#page = Math.max(0, (Number.parseInt(place?.get('page') ?? '', 10) || 1) - 1)
   }
 
   get isAtStart(): boolean {
@@ -17,7 +24,12 @@ export class Pager {
   }
 
   reset(): void {
-    this.#page = 0
+    this.#turnTo(0)
+  }
+
+  #turnTo(page: number): void {
+    this.#page = page
+    this.#place?.set({ page: page > 0 ? String(page + 1) : undefined })
   }
 
   /** Returns the rows of the current page. */
@@ -51,7 +63,7 @@ export class Pager {
         type: 'button',
         disabled: isEnd,
         onclick: (event: Event) => {
-          this.#page += pages
+          this.#turnTo(this.#page + pages)
           // The controls are at the bottom, so scroll to the top of the new page.
           const card = (event.currentTarget as Element).closest('.card')
           if ((card?.getBoundingClientRect().top ?? 0) < 0) card?.scrollIntoView()

@@ -65,7 +65,7 @@ class HistoryPage implements Page {
   constructor(context: Context, route: Route) {
     this.#context = context
     this.#place = new Place(route, context.rename)
-    this.#pager = new Pager()
+    this.#pager = new Pager(this.#place)
     const requested = this.#place.get('since')
     this.#range = RANGES.find(({ value }) => value === requested)?.value ?? '1h'
     const figures = CHARTS.map(([figure]) => figure).join(',')

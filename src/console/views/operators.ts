@@ -44,8 +44,8 @@ type Form = 'bars' | 'table'
 
 export function openOperators(context: Context, route: Route): Page {
   const { client } = context
-  const pager = new Pager()
   const place = new Place(route, context.rename)
+  const pager = new Pager(place)
   const form = (): Form => (place.get('as') === 'table' ? 'table' : 'bars')
   const operators = new Loaded(context, 'operators', () => allOperators(client))
   const schedulers = new Loaded(context, 'schedulers', async () => {

@@ -33,7 +33,7 @@ class ShardMapPage implements Page {
 
   constructor(context: Context, place: Place) {
     this.#place = place
-    this.#pager = new Pager()
+    this.#pager = new Pager(place)
     this.#sorting = new Sorting(place, 'Keys from')
     this.#key = place.get('key') ?? ''
     const { client } = context

@@ -6,7 +6,7 @@ import { allShards, allStores, type Responder } from '../api/cluster.ts'
 import type { Decision, Shard, Store } from '../api/shapes.ts'
 import { Loaded } from '../app/loaded.ts'
 import type { Context, Page } from '../app/page.ts'
-import { link, type Route } from '../app/route.ts'
+import { link, Place, type Route } from '../app/route.ts'
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
 import { type Action, act, type Plan } from '../parts/actions/action.ts'
 import { paletteOf } from '../parts/charts/palette.ts'
@@ -47,7 +47,7 @@ const VERBS: Readonly<Record<Change, string>> = {
 }
 
 export function openStore(context: Context, route: Route): Page {
-  return new StorePage(context, route.item)
+  return new StorePage(context, route)
 }
 
 const LABELS = { drain: 'Drain …', decommission: 'Decommission …', recommission: 'Recommission …' } as const
@@ -55,7 +55,7 @@ const LABELS = { drain: 'Drain …', decommission: 'Decommission …', recommiss
 class StorePage implements Page {
   readonly title: string
   readonly #context: Context
-  readonly #pager = new Pager()
+  readonly #pager
   readonly #id: string
   readonly #store
   readonly #shards
@@ -64,8 +64,10 @@ class StorePage implements Page {
   readonly #own
   readonly #metrics
 
-  constructor(context: Context, id: string) {
+  constructor(context: Context, route: Route) {
+    const id = route.item
     this.#context = context
+    this.#pager = new Pager(new Place(route, context.rename))
     this.#id = id
     this.title = `Store ${id}`
     const { client } = context
