@@ -84,3 +84,20 @@ export class Dialogs {
     )
   }
 }
+
+/**
+ * The first click of a double click can open, change or close a dialog. The second must not then operate whatever has
+ * appeared under the pointer.
+ */
+export function confineDoubleClicks(): void {
+  let first: Element | null = null
+  const confine = (event: MouseEvent): void => {
+    const control = (event.target as Element).closest('a, button, label, input')
+    if (event.detail <= 1) first = control
+    else if (control !== first) {
+      event.preventDefault()
+      event.stopPropagation()
+    }
+  }
+  document.addEventListener('click', confine, { capture: true })
+}

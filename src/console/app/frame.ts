@@ -1,5 +1,5 @@
 /**
- * The application shell: navigation, the health indicator, keyboard shortcuts and rendering.
+ * The application shell: navigation, the health indicator and rendering.
  *
  * With each token, it first asks for the token's rights, and then opens only the pages that the token may use. After a
  * 401 response it stops refreshing, because each rejected admin request is an event in the audit trail.
@@ -13,7 +13,7 @@ import { shown } from '../parts/components.ts'
 import { keyText, utf8Bytes, visible } from '../parts/kv/keys.ts'
 import type { World } from '../world.ts'
 import { type ClusterState, clusterState } from './cluster-state.ts'
-import { type Dialog, Dialogs } from './dialogs.ts'
+import { confineDoubleClicks, Dialogs } from './dialogs.ts'
 import { Loaded } from './loaded.ts'
 import type { Context, OpenPage, Page } from './page.ts'
 import { Readings } from './readings.ts'
@@ -21,17 +21,10 @@ import { RefreshScheduler } from './refresh-scheduler.ts'
 import { ResponseCache } from './response-cache.ts'
 import { link, type Route, routeOf } from './route.ts'
 import { Session } from './session.ts'
+import { helpDialog, Shortcuts } from './shortcuts.ts'
 
 const NAME = 'flotilla.theme'
 const NEXT: Readonly<Record<Theme, Theme>> = { system: 'light', light: 'dark', dark: 'system' }
-
-const OTHERS: readonly (readonly [string, string])[] = [
-  ['/', 'Focus the filter or search field'],
-  ['r', 'Refresh'],
-  ['t', 'Switch the theme'],
-  ['?', 'Show this list'],
-  ['Esc', 'Close a dialog'],
-]
 
 export interface Section {
   /** The first path segment of the view's links. */
@@ -49,8 +42,6 @@ export interface Section {
 }
 
 const TOAST_MS = 3_000
-/** How long `g` waits for the key of a view. */
-const SEQUENCE_MS = 2_000
 const NO_ACCESS: Access = { name: null, role: 'read', prefixes: [] }
 
 /** What the shell has loaded with one token. */
@@ -382,23 +373,6 @@ function rightsOf({ name, role, prefixes }: Access): Child {
   )
 }
 
-/**
- * The first click of a double click can open, change or close a dialog. The second must not then operate whatever has
- * appeared under the pointer.
- */
-function confineDoubleClicks(): void {
-  let first: Element | null = null
-  const confine = (event: MouseEvent): void => {
-    const control = (event.target as Element).closest('a, button, label, input')
-    if (event.detail <= 1) first = control
-    else if (control !== first) {
-      event.preventDefault()
-      event.stopPropagation()
-    }
-  }
-  document.addEventListener('click', confine, { capture: true })
-}
-
 function forbiddenPage({ name }: Section): Page {
   return {
     title: name,
@@ -441,62 +415,4 @@ function nextTheme(world: World): Theme {
   else world.memory.setItem(NAME, theme)
   applyTheme(theme)
   return theme
-}
-
-interface Bindings {
-  readonly goTo: ReadonlyMap<string, () => void>
-  readonly keys: ReadonlyMap<string, () => void>
-  nowMs(): number
-  areOff(): boolean
-}
-
-/** Keyboard shortcuts. They are disabled while a field has focus or a dialog is open. */
-class Shortcuts {
-  readonly #bindings: Bindings
-  /** When `g` was pressed, if it was the last key. */
-  #startedMs: number | undefined
-
-  constructor(bindings: Bindings) {
-    this.#bindings = bindings
-  }
-
-  take(event: KeyboardEvent): void {
-    const nowMs = this.#bindings.nowMs()
-    const wasAfterG = this.#startedMs !== undefined && nowMs - this.#startedMs < SEQUENCE_MS
-    this.#startedMs = undefined
-    if (event.ctrlKey || event.metaKey || event.altKey || this.#bindings.areOff() || isTyping(event.target)) return
-    const run = (wasAfterG ? this.#bindings.goTo : this.#bindings.keys).get(event.key)
-    if (event.key === 'g' && !wasAfterG) this.#startedMs = nowMs
-    if (run !== undefined) run()
-    else if (event.key === '/' && !wasAfterG) document.querySelector<HTMLElement>('main [data-search]')?.focus()
-    else return
-    event.preventDefault()
-  }
-}
-
-function isTyping(target: EventTarget | null): boolean {
-  return (
-    target instanceof HTMLElement && (target.isContentEditable || /^(?:INPUT|TEXTAREA|SELECT)$/.test(target.tagName))
-  )
-}
-
-function helpDialog(sections: readonly { readonly name: string; readonly shortcut?: string }[]): Dialog {
-  const views = sections.flatMap(({ name, shortcut }) =>
-    shortcut === undefined ? [] : [[`g ${shortcut}`, name] as const],
-  )
-  const rows = [...views, ...OTHERS]
-  return {
-    title: 'Shortcuts',
-    render: () =>
-      h(
-        'dl.keys',
-        rows.map(([keys, meaning]) => [
-          h(
-            'dt',
-            keys.split(' ').map((key) => h('kbd', key)),
-          ),
-          h('dd', meaning),
-        ]),
-      ),
-  }
 }
