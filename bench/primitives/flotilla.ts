@@ -8,6 +8,7 @@ import { tally } from './tally-machine.ts'
 import { lockWorkload, queueWorkload, type Subject, type Workload } from './workload.ts'
 
 const BACKLOG_JOBS = 1_000_000
+const COUNTED_JOBS = 100_000
 const BACKLOG_CALLERS = 250
 
 export async function startFlotilla(children: ChildProcesses, directory: string): Promise<Subject> {
@@ -32,15 +33,17 @@ export async function startFlotilla(children: ChildProcesses, directory: string)
         return () => lock.release()
       }),
       queue: jobsOf(new Queue(db, 'queue')),
-      'queue-backlog': { ...jobsOf(large), prepare: () => repeat((i) => large.push(`backlog ${i}`)) },
+      'queue-backlog': { ...jobsOf(large), prepare: () => repeat(BACKLOG_JOBS, (i) => large.push(`backlog ${i}`)) },
       'queue-drained': {
         ...jobsOf(used),
         prepare: () =>
           repeat(
+            BACKLOG_JOBS,
             (i) => used.push(`earlier ${i}`),
             () => complete(used),
           ),
       },
+      'queue-counts': countsOf(new Queue(db, 'counted')),
       transact: {
         run: () => db.transact(async (tx) => await tally.apply(tx, 'tally/a', 1)),
         applied: stored('tally/a'),
@@ -61,6 +64,27 @@ function jobsOf(queue: Queue): Workload {
   )
 }
 
+/** Each count follows a change at both ends of the backlog, as on a dashboard of a busy queue. */
+function countsOf(queue: Queue): Workload {
+  const jobs = jobsOf(queue)
+  let running = 0
+  let isAlone = true
+  return {
+    prepare: () => repeat(COUNTED_JOBS, (i) => queue.push(`backlog ${i}`)),
+    async run(caller) {
+      if (++running > 1) isAlone = false
+      try {
+        await jobs.run(caller)
+        const { waiting } = await queue.counts()
+        if (isAlone && waiting !== COUNTED_JOBS)
+          throw new OperatingError(`${waiting} of ${COUNTED_JOBS} jobs were counted`)
+      } finally {
+        running--
+      }
+    },
+  }
+}
+
 async function complete(queue: Queue): Promise<string | undefined> {
   const item = await queue.take({ ttl: 30 })
   return (await item?.done()) ? new TextDecoder().decode(item?.value) : undefined
@@ -68,7 +92,7 @@ async function complete(queue: Queue): Promise<string | undefined> {
 
 type Step = (index: number) => Promise<unknown>
 
-async function repeat(...steps: readonly Step[]): Promise<void> {
+async function repeat(times: number, ...steps: readonly Step[]): Promise<void> {
   let started = 0
   // This many callers can overload a small machine.
   const untilAdmitted = (run: Step, index: number): Promise<unknown> =>
@@ -76,7 +100,7 @@ async function repeat(...steps: readonly Step[]): Promise<void> {
       error instanceof FlotillaError && error.code === 'OVERLOADED' ? untilAdmitted(run, index) : Promise.reject(error),
     )
   const call = async (): Promise<void> => {
-    while (started < BACKLOG_JOBS) {
+    while (started < times) {
       const index = started++
       for (const step of steps) await untilAdmitted(step, index)
     }

@@ -2,8 +2,11 @@
 import { OperatingError } from '../operating-error.ts'
 
 export const WORKLOADS = ['put', 'counter', 'lock', 'queue', 'transact', 'machine'] as const
-/** The queue workload with a million jobs waiting, and after a million have finished. They run only on request. */
-export const LARGE_WORKLOADS = ['queue-backlog', 'queue-drained'] as const
+/**
+ * The queue workload with a million jobs waiting, and after a million have finished; and the same followed by `counts`, with
+ * 100,000 waiting. They run only on request.
+ */
+export const LARGE_WORKLOADS = ['queue-backlog', 'queue-drained', 'queue-counts'] as const
 
 export interface Workload {
   prepare?(): Promise<void>

@@ -3,12 +3,14 @@
  * `placement/format-upgrade.ts` describes how a cluster adopts one.
  *
  * To add a format, declare it here, raise `FORMAT_READ` to it, and let the leader of each operation that needs it call
- * `Formats.rejection`. The next number is 12, because 11 marks a data directory with compressed tables.
+ * `Formats.rejection`. No format has the number 11, which marks a data directory with compressed tables.
  */
 
 /** The format of a directory without a mark, and of a cluster without the setting. */
 export const FORMAT_FIRST = 1
 /** Every supported peer reads this format, so a store uses it whatever the cluster's setting says. */
 export const FORMAT_BASELINE = 10
+/** Queues have pauses, schedules and the details of jobs, which an earlier leader would ignore. */
+export const FORMAT_QUEUE_CONTROL = 12
 /** The newest format that this release reads. State machines and storage must support every format up to it. */
-export const FORMAT_READ: number = 10
+export const FORMAT_READ: number = FORMAT_QUEUE_CONTROL

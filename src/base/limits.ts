@@ -124,6 +124,10 @@ export const LIMITS = {
   /** A queue's keys contain its name and a percent-encoded job id, which takes up to nine bytes per character. */
   queueNameBytesMax: 1_600,
   jobIdCharsMax: 256,
+  /** A job's error is cut to this length. */
+  jobErrorBytesMax: 1 * KiB,
+  /** The defaults that a schema has generated for a job, as JSON text. A round reads those of several hundred jobs. */
+  jobDefaultsCharsMax: 32 * KiB,
   /** Delays and waits of jobs: about 30 years. */
   delayMsMax: 1e12,
   storeIdCharsMax: 64,

@@ -23,7 +23,7 @@ import {
   type Outcome,
 } from '../protocol/index.ts'
 import { type Caller, Command } from './command.ts'
-import { Coordinator } from './coordination/coordinator.ts'
+import { Coordinator, type FormatGate } from './coordination/coordinator.ts'
 import { type ExecutorContext, Group } from './group.ts'
 import type { MemoryEstimate } from './group-memory.ts'
 import { LocalHost } from './local-host.ts'
@@ -56,6 +56,7 @@ export interface ExecutorOptions extends Pick<ExecutorContext, 'router' | 'clock
   readonly logger: Logger
   /** Whether the store still leads the shard to which a request was routed. */
   readonly leads: (request: ExecuteRequest) => boolean
+  readonly formats: FormatGate
   /** Reports a bug in the executor. Errors of application code never reach it. */
   readonly onFatal: (error: Error) => void
 }
@@ -172,7 +173,10 @@ export class Executor {
       stats: this.stats,
       client: new RouterClient(router, async () => {}),
     }
-    this.#coordinator = new Coordinator({ ...this.#context, leads: options.leads, onFatal: options.onFatal })
+    this.#coordinator = new Coordinator(
+      { ...this.#context, leads: options.leads, onFatal: options.onFatal },
+      options.formats,
+    )
   }
 
   submit(request: ExecuteRequest, caller: Caller): void {

@@ -25,19 +25,29 @@ export type {
   StoredRecord,
 } from './collection/types.ts'
 export { Counter } from './counter.ts'
+export { PermanentError } from './queue/failure.ts'
 export { Queue } from './queue/queue.ts'
 export type {
   AnyTx,
   DeadLetter,
   Decoded,
   DelayOptions,
+  GiveBackOptions,
   Item,
+  JobHistory,
+  JobState,
+  JobsOptions,
   JsonQueue,
+  ListedJob,
+  ListedQueue,
+  ListQueuesOptions,
   PurgeOptions,
   PushOptions,
   PushResult,
   QueueCounts,
   QueueOptions,
+  Schedule,
+  ScheduleOptions,
   WorkOptions,
 } from './queue/types.ts'
 export { Semaphore, type SemaphoreOptions } from './semaphore/semaphore.ts'

@@ -13,7 +13,7 @@ import {
 import { FlotillaError } from '../protocol/index.ts'
 import { Execution } from './execute.ts'
 import type { RoutingContext } from './routing-context.ts'
-import type { WriteCallOptions } from './types.ts'
+import type { CoordinateOptions, WriteCallOptions } from './types.ts'
 
 /** See `Router.coordinate`. */
 export async function coordinate(
@@ -21,13 +21,13 @@ export async function coordinate(
   name: OperationName,
   target: Key,
   fields: object,
-  options: WriteCallOptions,
+  options: CoordinateOptions,
 ): Promise<object> {
   const key = routingKeyOf(name, target)
   const send = (machine: OperationName, command: object, own: WriteCallOptions): Promise<string> =>
     new Execution(
       context,
-      { machine, key, command: JSON.stringify(command), namespaceBytes: 0, prefixes: [] },
+      { machine, key, command: JSON.stringify(command), namespaceBytes: 0, prefixes: options.prefixes ?? [] },
       own,
     ).run()
   if (!isWaiting(name)) return JSON.parse(await send(name, fields, options))

@@ -109,6 +109,11 @@ export interface WriteCallOptions extends CallOptions {
   readonly turn?: TurnRequest | undefined
 }
 
+export interface CoordinateOptions extends WriteCallOptions {
+  /** The prefixes of the caller's token, to which a list of queues is restricted. All keys by default. */
+  readonly prefixes?: readonly Key[] | undefined
+}
+
 /** The origin of a result, for response headers and diagnostics. */
 export interface Served {
   readonly shard: ShardId
@@ -367,7 +372,7 @@ export interface Router {
    * Runs an operation, or one poll of it, on the lock or queue `target`. Rejects with the reason `upgrade-required` if
    * its leader lacks the operation.
    */
-  coordinate(name: OperationName, target: Key, fields: object, options: WriteCallOptions): Promise<object>
+  coordinate(name: OperationName, target: Key, fields: object, options: CoordinateOptions): Promise<object>
   scan(request: ScanRequest, options: CallOptions): Promise<ScanResponse>
   /**
    * Without `initial`, a `progress` event signals that the watch is established and will see all later writes. An idle

@@ -129,6 +129,15 @@ export interface ScanPage {
   readonly more: boolean
 }
 
+/** The number of records in the first part of a range. */
+export interface RecordCount {
+  readonly count: number
+  /** The last key of that part, which need not exist. Undefined if the part is the whole range; otherwise it is not empty. */
+  readonly last: DataKey | undefined
+  /** The size of the records that were read for it. */
+  readonly bytes: number
+}
+
 export interface RangeSize {
   readonly bytes: number
   readonly keys: number
@@ -262,6 +271,10 @@ export interface DataReader {
   scan(options: ScanOptions): Promise<ScanPage>
   /** Returns the page of `scan` if it is in memory, which takes no copy of a value. It must not have `visit`. */
   peekPage(options: ScanOptions): ScanPage | undefined
+  /** Counts at most the page of an ascending `scan` of user keys, and may remember the result. */
+  count(options: ScanOptions): Promise<RecordCount>
+  /** Returns what is remembered from the start of the range, which can be many pages. See `cache/page-counts.ts`. */
+  peekCount(range: KeyRange): RecordCount | undefined
   readonly cache: CacheStats
 }
 

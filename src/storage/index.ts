@@ -47,6 +47,7 @@ export {
   type LossListener,
   type PinnedData,
   type RangeSize,
+  type RecordCount,
   type ScanOptions,
   type ScanPage,
   type Scrubbing,

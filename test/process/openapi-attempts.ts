@@ -99,6 +99,16 @@ function coordinationPairs(): Record<string, Pair> {
     listDeadLetters: queue('dead-letters'),
     countJobs: queue('counts'),
     getQueueTime: queue('time'),
+    failJob: queue('fail', { ...stale, error: 'no such mailbox' }),
+    keepJobDefaults: queue('keep-defaults', { ...stale, defaults: '[]' }),
+    listJobs: queue('jobs'),
+    pauseQueue: queue('pause', { queue: 'paused' }),
+    resumeQueue: queue('resume', { queue: 'paused' }),
+    putSchedule: queue('schedule', { schedule: 'nightly', cron: '0 2 * * *', value: 'job' }),
+    deleteSchedule: queue('unschedule', { schedule: 'none' }),
+    listSchedules: queue('schedules'),
+    describeQueue: queue('describe'),
+    listQueues: both('/queues/list', {}),
   }
 }
 

@@ -96,6 +96,31 @@ describe('release 0.7.0', { skip: reasonToSkip(RELEASES['0.7.0']) }, () => {
       await exchangeStoredJobs(new earlier.Queue(oldDb, 'stored', POLICY), new current.Queue(newDb, 'stored', POLICY))
     })
 
+  test('its workers obey a pause, run schedules, and leave no error behind', async (t) => {
+    const { base } = await startStore(t)
+    await using oldDb = await connectEarlier(base)
+    await using db = await connect(base)
+    const [old, queue] = [new earlier.Queue(oldDb, 'q'), new current.Queue(db, 'q')]
+    const lease = { ttl: 60, wait: 30_000 }
+    await old.push('a', { id: 'a' })
+    await queue.pause()
+    assert.equal(await old.take({ ttl: 60, wait: 200 }), undefined)
+    await queue.resume()
+    await (await queue.take(lease))?.fail('a/b')
+    await queue.schedule('yearly', { cron: '0 0 1 1 *' }, '')
+    assert.deepEqual(await old.counts(), { waiting: 0, active: 0, delayed: 0, dead: 1 })
+    const [letter] = await Array.fromAsync(old.deadLetters())
+    assert.deepEqual([letter?.id, letter?.attempts, await letter?.retry()], ['a', 1, true])
+    await (await old.take(lease))?.giveBack({ delay: 1 })
+    assert.partialDeepStrictEqual(await Array.fromAsync(queue.jobs()), [{ id: 'a', lastError: 'a/b' }])
+    const job = await old.take(lease)
+    await oldDb.transact(async (tx) => await job?.doneIn(tx))
+    await queue.schedule('yearly', { cron: '* * * * * *' }, 'tick')
+    const stop = new AbortController()
+    await old.work(() => queue.unschedule('yearly').then(() => stop.abort()), { signal: stop.signal })
+    assert.equal(await db.count({ prefix: 'q/' }), 1)
+  })
+
   test('its client drains a queue whose name is too long, or the keys can be moved to a shorter one', async (t) => {
     const { base } = await startStore(t)
     await using oldDb = await connectEarlier(base)

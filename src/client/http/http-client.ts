@@ -36,7 +36,7 @@ import type { Key } from '../../../shard-map/index.ts'
 import { EMPTY_BYTES, LIMITS, latin1ToBytes, parseTraceParent, present, utf8Encode } from '../../base/index.ts'
 import type { KvCondition, KvOperation } from '../../machine/index.ts'
 import { type AttachedRange, turnParameter } from '../../protocol/calls/index.ts'
-import { isQuery, routingKeyOf } from '../../protocol/coordination/index.ts'
+import { hasValue, isQuery, routingKeyOf, targetFieldOf } from '../../protocol/coordination/index.ts'
 import { type ErrorValue, FlotillaError } from '../../protocol/error-api/index.ts'
 import type { MachineCommand } from '../../protocol/index.ts'
 import type { TxnRequest, WatchRequest } from '../../router/index.ts'
@@ -292,8 +292,8 @@ export class HttpBackend implements Backend {
 
   async coordinate(...[name, target, fields, call]: Parameters<Backend['coordinate']>): Promise<object> {
     const isWrite = !isQuery(name)
-    const address = name.startsWith('locks/') ? { key: btoa(target) } : { queue: btoa(target) }
-    const encoding = name === 'queues/push' ? 'base64' : undefined
+    const address = { [targetFieldOf(name)]: btoa(target) }
+    const encoding = hasValue(name) ? 'base64' : undefined
     const request = {
       ...post(`/${name}`, { keyEncoding: 'base64', encoding, ...address, ...fields }, isWrite),
       isPoll: 'wait' in fields && fields.wait !== 0,

@@ -1,22 +1,42 @@
 /** Validates lock and queue operations, and passes them to their instances. See docs/internals/coordination.md. */
-import { LIMITS } from '../../base/index.ts'
-import { isWaiting, type Operation, type OperationName, QueueLayout } from '../../protocol/coordination/index.ts'
+import type { ShardId } from '../../../shard-map/index.ts'
+import { FORMAT_QUEUE_CONTROL, LIMITS } from '../../base/index.ts'
+import {
+  isQuery,
+  isWaiting,
+  type Operation,
+  type OperationName,
+  type QueryName,
+  QueueLayout,
+} from '../../protocol/coordination/index.ts'
 import { type ErrorValue, type ExecuteRequest, errorValue, invalidField, type Outcome } from '../../protocol/index.ts'
 import type { Command } from '../command.ts'
 import { asFlotillaError } from '../machine-host.ts'
 import { FinishedRequests } from './finished-requests.ts'
 import { Instance, type InstanceContext } from './instance.ts'
 import { LockResource } from './lock.ts'
-import { countJobs } from './queue/counts.ts'
+import { Catalog } from './queue/catalog.ts'
+import { scheduleProblem } from './queue/cron.ts'
+import { runQuery } from './queue/queries.ts'
 import { QueueResource } from './queue/queue.ts'
 
 const INSTANCE_SUFFIX = new QueueLayout('').last
 
+/** The store's knowledge of the cluster format. */
+export interface FormatGate {
+  isExpected(format: number): boolean
+  rejection(format: number, shard: ShardId): ErrorValue | undefined
+}
+
 export class Coordinator {
   readonly #context: InstanceContext
+  readonly #formats: FormatGate
+  readonly #catalog: Catalog
   readonly #instances = new Map<string, Instance>()
 
-  constructor(context: Omit<InstanceContext, 'finished'>) {
+  constructor(context: Omit<InstanceContext, 'finished'>, formats: FormatGate) {
+    this.#formats = formats
+    this.#catalog = new Catalog(context)
     this.#context = { ...context, finished: new FinishedRequests() }
   }
 
@@ -31,15 +51,25 @@ export class Coordinator {
   submit(name: OperationName, command: Command): void {
     const { clock, onFatal } = this.#context
     const { request } = command
-    const operation = toOperation(name, request)
-    const respond = (result: object): void => command.complete({ kind: 'result', json: JSON.stringify(result) })
-    if (typeof operation === 'string') command.fail(errorValue('INVALID_ARGUMENT', operation))
-    else if (name === 'queues/time') respond({ time: Math.floor(clock.wallMs()) })
-    else if (name === 'queues/counts')
-      countJobs(this.#context, layoutOf(request), command.deadlineMs)
-        .then(respond, (error: unknown) => command.fail(asFlotillaError(error)))
+    const operation = toOperation(name, request, clock.wallMs())
+    if (typeof operation === 'string') {
+      command.fail(errorValue('INVALID_ARGUMENT', operation))
+      return
+    }
+    // A leader of an earlier format would deliver from a paused queue, and release no schedule's job.
+    const needsFormat = name === 'queues/pause' || name === 'queues/schedule'
+    const rejection = needsFormat ? this.#formats.rejection(FORMAT_QUEUE_CONTROL, request.shard) : undefined
+    if (name.startsWith('queues/') && name !== 'queues/list')
+      this.#catalog.noteUse(request.key, () => layoutOf(request))
+    if (rejection !== undefined) command.fail(rejection)
+    else if (!isQuery(name)) this.#instanceOf(request).submit(command, operation)
+    else
+      runQuery(this.#context, this.#catalog, layoutOf(request), operation as Operation<QueryName>, command)
+        .then(
+          (result) => command.complete({ kind: 'result', json: JSON.stringify(result) }),
+          (error: unknown) => command.fail(asFlotillaError(error)),
+        )
         .catch(onFatal)
-    else this.#instanceOf(request).submit(command, operation)
   }
 
   sweep(nowMs: number, errorOf: (outcome: Outcome) => ErrorValue): void {
@@ -64,10 +94,16 @@ export class Coordinator {
     const id = (isLock ? 'lock ' : 'queue ') + request.key
     const known = this.#instances.get(id)
     if (known !== undefined) return known
-    const resource = isLock ? new LockResource(request.key) : new QueueResource(layoutOf(request), context)
+    const resource = isLock ? new LockResource(request.key) : this.#queueOf(layoutOf(request))
     const instance = new Instance(context, request.key, resource)
     this.#instances.set(id, instance)
     return instance
+  }
+
+  #queueOf(keys: QueueLayout): QueueResource {
+    const { clock, random } = this.#context
+    const storesDetails = (): boolean => this.#formats.isExpected(FORMAT_QUEUE_CONTROL)
+    return new QueueResource(keys, { clock, random, storesDetails, enter: () => this.#catalog.enter(keys) })
   }
 }
 
@@ -76,7 +112,7 @@ function layoutOf({ key }: ExecuteRequest): QueueLayout {
 }
 
 /** Returns the operation or an error message. */
-function toOperation(name: OperationName, { key, command, once }: ExecuteRequest): Operation | string {
+function toOperation(name: OperationName, { key, command, once }: ExecuteRequest, wallMs: number): Operation | string {
   let fields: Record<string, unknown>
   try {
     fields = Object(JSON.parse(command))
@@ -87,10 +123,14 @@ function toOperation(name: OperationName, { key, command, once }: ExecuteRequest
     return `the name of a queue must have at most ${LIMITS.queueNameBytesMax} bytes`
   if (isWaiting(name) && (fields.request === undefined || fields.grant === undefined))
     return 'a poll must have a request and a grant'
-  if (once !== undefined && (isWaiting(name) || name === 'queues/dead-letters'))
-    return `${name} must not have an idempotency key`
+  if (once !== undefined && (isWaiting(name) || isQuery(name))) return `${name} must not have an idempotency key`
   if (typeof fields.value === 'string' && Buffer.byteLength(fields.value, 'base64') > LIMITS.valueBytesMax)
     return `value must have at most ${LIMITS.valueBytesMax} bytes`
   fields.name = name
-  return invalidField(name, fields) ?? (fields as unknown as Operation)
+  const operation = fields as unknown as Operation
+  return (
+    invalidField(name, fields) ??
+    (operation.name === 'queues/schedule' ? scheduleProblem(operation, wallMs) : undefined) ??
+    operation
+  )
 }

@@ -33,6 +33,8 @@ export interface Evaluation {
   apply(operation: Operation): Promise<object>
   /** The stored grants. They may be omitted unless `isRequired`. */
   grants(isRequired: boolean): AsyncIterable<StoredGrant>
+  /** Notes that a caller has been waiting for this long. */
+  noteWait?(poll: Poll, waitedMs: number): void
   /** Whether `count` grants are possible. `demand` is the expected total. Unless `isExact`, false may rest on hints. */
   has(count: number, demand: number, isExact: boolean): Promise<boolean>
   /** Requires that `has` returned true. Returns undefined if the candidates turned out to be unusable. */

@@ -5,7 +5,7 @@
 import type { Key } from '../../../shard-map/index.ts'
 import { present } from '../../base/index.ts'
 import type { ReceiptConflict } from '../../machine/index.ts'
-import type { Operation } from '../../protocol/coordination/index.ts'
+import { hasValue, type Operation } from '../../protocol/coordination/index.ts'
 import { type CommandOutcome, decodeOutcome, encodeOutcome } from '../../protocol/index.ts'
 import type { StoreRouter } from '../../router/index.ts'
 import type { Command } from '../command.ts'
@@ -154,6 +154,9 @@ export class Round {
     const polls = [...this.#polls.values()]
     const isExact = polls.some(({ open }) => open !== undefined && !open.poll.wait)
     let demand = polls.reduce((sum, { open }) => sum + limitOf(open), 0)
+    const nowMs = this.#context.clock.nowMs()
+    for (const { waiter, open } of polls)
+      if (open !== undefined) evaluation.noteWait?.(open.poll, nowMs - waiter.sinceMs)
     // Kept for earlier waiters that are between two polls. A last poll ignores them, since they may be dead.
     let reserved = 0
     let isExhausted = false
@@ -200,7 +203,7 @@ export class Round {
 
 /** The other operations continue at the disk reserve, so that workers can drain a backlog. */
 export function addsData({ name }: Operation): boolean {
-  return name === 'queues/push' || name === 'locks/acquire'
+  return hasValue(name) || name === 'locks/acquire'
 }
 
 function limitOf(open: OpenPoll | undefined): number {

@@ -11,7 +11,7 @@ export class TokenUsage {
 }
 
 /** Routes that renew or end a lease. They have their own buckets, so that a throttled tenant keeps its work. */
-export const LEASE_ROUTE = /\/(renew|release|done|give-back|abandon)$/
+export const LEASE_ROUTE = /\/(renew|release|done|give-back|fail|keep-defaults|abandon)$/
 
 /** A token bucket that holds one second of operations. A batch may overdraw it, which delays later requests. */
 export class RateLimit {

@@ -18,6 +18,11 @@ const token = required(integer('The fencing token', 1))
 const receipt = required(text('The receipt of a delivery', 128))
 const cursor = { ...text('The `next` of the previous response', 4 * LIMITS.keyBytesMax), pattern: /^[\w-]+\.[\w-]+$/ }
 const id = text('The id of a job', LIMITS.keyBytesMax)
+const value = required(text('Up to 1 MiB', 4 * Math.ceil(LIMITS.valueBytesMax / 3), 0))
+const error = text('Why the attempt failed. Its first KiB becomes the `lastError` of the job', LIMITS.valueBytesMax, 0)
+const schedule = required(text('The name of a schedule', LIMITS.jobIdCharsMax))
+const state = (description: string) => ({ ...text(description, 16), pattern: /^(waiting|active|delayed|dead)$/ })
+const limit = integer('The most to list; 100 by default', 1, 1000)
 const grant = text('Reserved for routers', 128)
 const request = { ...text('A random id, for a client that repeats its own polls', 64), pattern: /^[\w.-]+$/ }
 const POLL = {
@@ -36,7 +41,7 @@ export const OPERATION_FIELDS: { readonly [Name in OperationName]: Record<keyof 
   'locks/release': { token },
   'locks/abandon': { request: required(request), grant },
   'queues/push': {
-    value: required(text('Up to 1 MiB', 4 * Math.ceil(LIMITS.valueBytesMax / 3), 0)),
+    value,
     id: text('The push has no effect while a job with this id exists', LIMITS.jobIdCharsMax),
     delay: duration('Milliseconds until the job is available'),
   },
@@ -46,6 +51,7 @@ export const OPERATION_FIELDS: { readonly [Name in OperationName]: Record<keyof 
     maxAttempts: integer('Deliveries after which a job becomes a dead letter; unlimited by default', 1),
     backoff: duration('Milliseconds until a returned job is available, doubled for each further attempt'),
     maxBackoff: duration('The longest backoff in milliseconds; one hour by default'),
+    busy: duration('Milliseconds for which the worker ran jobs since its last take. Schedules skip no time in them'),
   },
   'queues/done': { receipt },
   'queues/renew': { receipt, ttl },
@@ -53,17 +59,33 @@ export const OPERATION_FIELDS: { readonly [Name in OperationName]: Record<keyof 
     receipt,
     delay: duration('Milliseconds until the job is available; the backoff by default'),
     reason: { ...text('With `throttled`, the delivery does not count as an attempt', 16), pattern: /^throttled$/ },
+    error,
+  },
+  'queues/fail': { receipt, error },
+  'queues/keep-defaults': {
+    receipt,
+    defaults: required(text('Text that later deliveries of the job have as `defaults`', LIMITS.jobDefaultsCharsMax)),
   },
   'queues/abandon': { request: required(request), grant },
   'queues/cancel': { id: required(id) },
-  'queues/purge': {
-    state: { ...text('The jobs to delete; all by default', 16), pattern: /^(waiting|active|delayed|dead)$/ },
-    cursor,
-  },
+  'queues/purge': { state: state('The jobs to delete; all by default'), cursor },
   'queues/retry': { id, cursor },
-  'queues/dead-letters': { limit: integer('The most jobs to list; 100 by default', 1, 1000), cursor },
+  'queues/dead-letters': { limit, cursor },
+  'queues/jobs': { state: state('The jobs to list; all by default'), limit, cursor },
   'queues/counts': {},
   'queues/time': {},
+  'queues/pause': {},
+  'queues/resume': {},
+  'queues/schedule': {
+    schedule,
+    cron: required(text('Five fields, or six of which the first is the second', 1024)),
+    timeZone: text('The name of an IANA time zone; UTC by default', 64),
+    value,
+  },
+  'queues/unschedule': { schedule },
+  'queues/schedules': { limit, cursor },
+  'queues/describe': {},
+  'queues/list': { limit, cursor: { ...cursor, pattern: /^[\w-]+$/ } },
 }
 
 export function isOperationName(name: string): name is OperationName {

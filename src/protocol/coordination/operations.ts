@@ -2,6 +2,7 @@
  * The arguments and results of lock and queue operations. An operation's name is also the path of its route, and the
  * machine name in its `execute` request. Durations are in milliseconds, except `ttl`.
  */
+import type { JobDetails } from './job-details.ts'
 
 /** The largest `limit` of a take. */
 export const TAKE_JOBS_MAX = 100
@@ -28,6 +29,15 @@ interface Page {
   readonly cursor?: string | undefined
 }
 
+export const JOB_STATES = ['waiting', 'active', 'delayed', 'dead'] as const
+export type JobStateName = (typeof JOB_STATES)[number]
+
+interface Listing extends Page {
+  readonly limit?: number | undefined
+}
+
+type None = Record<never, never>
+
 export interface Arguments {
   'locks/acquire': Poll
   'locks/renew': { readonly token: number; readonly ttl?: number | undefined }
@@ -40,6 +50,7 @@ export interface Arguments {
     readonly maxAttempts?: number | undefined
     readonly backoff?: number | undefined
     readonly maxBackoff?: number | undefined
+    readonly busy?: number | undefined
   }
   'queues/done': { readonly receipt: string }
   'queues/renew': { readonly receipt: string; readonly ttl?: number | undefined }
@@ -47,25 +58,64 @@ export interface Arguments {
     readonly receipt: string
     readonly delay?: number | undefined
     readonly reason?: 'throttled' | undefined
+    readonly error?: string | undefined
   }
+  'queues/fail': { readonly receipt: string; readonly error?: string | undefined }
+  'queues/keep-defaults': { readonly receipt: string; readonly defaults: string }
   'queues/abandon': Abandon
   'queues/cancel': { readonly id: string }
-  'queues/purge': Page & { readonly state?: 'waiting' | 'active' | 'delayed' | 'dead' | undefined }
+  'queues/purge': Page & { readonly state?: JobStateName | undefined }
   'queues/retry': Page & { readonly id?: string | undefined }
-  'queues/dead-letters': Page & { readonly limit?: number | undefined }
-  'queues/counts': Record<never, never>
-  'queues/time': Record<never, never>
+  'queues/dead-letters': Listing
+  'queues/jobs': Listing & { readonly state?: JobStateName | undefined }
+  'queues/counts': None
+  'queues/time': None
+  'queues/pause': None
+  'queues/resume': None
+  /** `value` is base64. */
+  'queues/schedule': {
+    readonly schedule: string
+    readonly cron: string
+    readonly timeZone?: string | undefined
+    readonly value: string
+  }
+  'queues/unschedule': { readonly schedule: string }
+  'queues/schedules': Listing
+  'queues/describe': None
+  /** Its target is a prefix of names. */
+  'queues/list': Listing
 }
 
-interface ListedJob {
-  readonly id: string
+export interface EncodedValue {
   readonly value: string
   readonly encoding: 'utf8' | 'base64'
+}
+
+export interface DescribedJob extends EncodedValue, JobDetails {
+  readonly id: string
   readonly attempts: number
 }
 
-export interface DeliveredJob extends ListedJob {
+export interface ListedJob extends DescribedJob {
+  readonly state: JobStateName
+  readonly dueAt?: number
+}
+
+export interface DeliveredJob extends DescribedJob {
   readonly receipt: string
+}
+
+export interface ListedSchedule extends EncodedValue {
+  readonly schedule: string
+  readonly cron: string
+  readonly timeZone: string
+  readonly nextAt: number | null
+}
+
+export interface ListedQueue {
+  readonly queue: string
+  readonly keyEncoding: EncodedValue['encoding']
+  readonly paused: boolean
 }
 
 /** `waited` is a lower bound of the time between sending the request and the start of the TTL. */
@@ -79,15 +129,26 @@ export interface Results {
   'queues/done': { readonly ok: boolean }
   'queues/renew': { readonly ok: boolean }
   'queues/give-back': { readonly ok: boolean }
+  'queues/fail': { readonly ok: boolean }
+  'queues/keep-defaults': { readonly ok: boolean }
   'queues/abandon': { readonly ok: boolean }
   'queues/cancel': { readonly ok: boolean }
   'queues/purge': { readonly count: number; readonly next: string | null }
   'queues/retry': { readonly count: number; readonly next: string | null }
   'queues/dead-letters': { readonly jobs: readonly ListedJob[]; readonly next: string | null }
-  'queues/counts': Readonly<Record<'waiting' | 'active' | 'delayed' | 'dead', number>> & {
+  'queues/jobs': { readonly jobs: readonly ListedJob[]; readonly next: string | null }
+  'queues/counts': Readonly<Record<JobStateName, number>> & {
     readonly oldestAge: number | null
+    readonly paused?: true
   }
   'queues/time': { readonly time: number }
+  'queues/pause': { readonly changed: boolean }
+  'queues/resume': { readonly changed: boolean }
+  'queues/schedule': { readonly nextAt: number | null }
+  'queues/unschedule': { readonly ok: boolean }
+  'queues/schedules': { readonly schedules: readonly ListedSchedule[]; readonly next: string | null }
+  'queues/describe': { readonly exists: boolean; readonly paused: boolean }
+  'queues/list': { readonly queues: readonly ListedQueue[]; readonly next: string | null }
 }
 
 export type OperationName = keyof Arguments
@@ -101,8 +162,30 @@ export function isWaiting(name: string): name is WaitingName {
   return name === 'locks/acquire' || name === 'queues/take'
 }
 
-export function isQuery(name: string): boolean {
-  return name === 'queues/counts' || name === 'queues/dead-letters' || name === 'queues/time'
+const QUERIES = [
+  'queues/counts',
+  'queues/dead-letters',
+  'queues/describe',
+  'queues/jobs',
+  'queues/list',
+  'queues/schedules',
+  'queues/time',
+] as const
+export type QueryName = (typeof QUERIES)[number]
+
+export function isQuery(name: string): name is QueryName {
+  return (QUERIES as readonly string[]).includes(name)
+}
+
+/** Whether the operation has the `value` of a job. */
+export function hasValue(name: string): boolean {
+  return name === 'queues/push' || name === 'queues/schedule'
+}
+
+/** The field of an HTTP request that has the operation's target. */
+export function targetFieldOf(name: OperationName): 'key' | 'queue' | 'prefix' {
+  if (name.startsWith('locks/')) return 'key'
+  return name === 'queues/list' ? 'prefix' : 'queue'
 }
 
 export function abandonOf(name: WaitingName): 'locks/abandon' | 'queues/abandon' {

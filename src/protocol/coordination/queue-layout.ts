@@ -3,19 +3,29 @@
  *
  *   last                                              the highest item number
  *   items/<number>                                    the value of a waiting or active job
- *   attempts/<number>                                 `[<time queued>/<id>/]<attempts>`
+ *   attempts/<number>                                 `[[+]<time queued>[ <details>]/<id>/]<attempts>`
  *   taken/<number>                                    the worker's lock
  *   scheduled/<due time>/<unique>/[<id>/]<attempts>   the value of a delayed or transactional job
  *   dead/<unique>/[<id>/]<attempts>                   the value of a dead letter
  *   ids/<id>                                          the job's relative key, unless its id implies that
+ *   details/<unique>                                  the details of a job in `scheduled/` or `dead/`, if it has any
+ *   paused                                            the time at which the queue was paused
+ *   schedules/<name>                                  the definition of a schedule, as JSON
+ *   upcoming/<next time>/<name>                       the value of a schedule's jobs
  *
+ * The plus marks an item that has been delivered. If it has no lock, its lease has therefore expired.
  * Stored jobs may lack the parts in brackets, and an entry in `ids/` may have outlived its job. It counts only if the job
  * at that key has the id.
  */
 import { bytesToLatin1, exponentialBackoffMs, LIMITS } from '../../base/index.ts'
+import { decodeDetails, encodeDetails, type JobDetails } from './job-details.ts'
 
+/** Followed by `<name>/` in the keys by which queues are listed. See `executor/coordination/queue/catalog.ts`. */
+export const QUEUE_CATALOG = 'flotilla/queues/'
 /** Numbers are zero-padded, so that key order is numeric order. */
 const DIGITS = 16
+/** A leader's own unique parts are shorter. */
+const UNIQUE_CHARS_MAX = 64
 const BACKOFF_MS_MAX_DEFAULT = 3_600_000
 /** Keeps the product finite. */
 const DOUBLINGS_MAX = 64
@@ -32,6 +42,9 @@ export interface JobState {
   readonly attempts: number
   /** When it became available, or 0 if that is unknown. */
   readonly sinceMs: number
+  readonly details?: JobDetails | undefined
+  /** Whether a worker has received this item. A job that is given back becomes another item. */
+  readonly isDelivered?: boolean
 }
 
 export class QueueLayout {
@@ -42,6 +55,9 @@ export class QueueLayout {
   readonly attempts: string
   readonly scheduled: string
   readonly dead: string
+  readonly paused: string
+  readonly schedules: string
+  readonly upcoming: string
 
   constructor(name: string) {
     this.base = `${name}/`
@@ -51,6 +67,9 @@ export class QueueLayout {
     this.attempts = `${name}/attempts/`
     this.scheduled = `${name}/scheduled/`
     this.dead = `${name}/dead/`
+    this.paused = `${name}/paused`
+    this.schedules = `${name}/schedules/`
+    this.upcoming = `${name}/upcoming/`
   }
 
   /** `unique` must start with the padded time of the push. */
@@ -60,6 +79,12 @@ export class QueueLayout {
 
   deadKey(unique: string, state: Omit<JobState, 'sinceMs'>): string {
     return `${this.dead}${unique}/${suffixOf(state)}`
+  }
+
+  /** For a job in `scheduled/` or `dead/`. */
+  detailsKey(key: string): string {
+    const [kind, first, second] = key.slice(this.base.length).split('/')
+    return `${this.base}details/${((kind === 'dead' ? first : second) ?? '').slice(0, UNIQUE_CHARS_MAX)}`
   }
 
   /** The end of the scheduled jobs that are due at `nowMs`. */
@@ -89,17 +114,22 @@ export class QueueLayout {
     return key.startsWith(this.items) && /^\d{16}$/.test(number) ? number : undefined
   }
 
-  /** `attempts` is the value of an item's key in `attempts/`. */
-  stateOf(key: string, attempts?: Uint8Array): JobState {
+  /** `companion` is the value of an item's key in `attempts/`, or of another job's key in `details/`. */
+  stateOf(key: string, companion?: Uint8Array): JobState {
     const [kind, ...rest] = key.slice(this.base.length).split('/')
-    const fields = kind === 'items' ? (attempts === undefined ? '' : bytesToLatin1(attempts)).split('/') : rest
-    const hasId = fields.length === (kind === 'scheduled' ? 4 : 3)
-    const hasTime = kind !== 'dead' && fields.length > 1
-    return {
-      id: hasId ? idIn(fields.at(-2) ?? '') : undefined,
-      attempts: toCount(fields.at(-1)),
-      sinceMs: hasTime ? toCount(fields[0]) || (kind === 'items' ? 0 : toCount(fields[1]?.slice(0, DIGITS))) : 0,
+    const text = companion === undefined ? '' : bytesToLatin1(companion)
+    const fields = kind === 'items' ? text.split('/') : rest
+    const id = fields.length === (kind === 'scheduled' ? 4 : 3) ? idIn(fields.at(-2) ?? '') : undefined
+    const attempts = toCount(fields.at(-1))
+    const head = fields.length > 1 ? (fields[0] as string) : ''
+    if (kind !== 'items') {
+      const sinceMs = kind === 'dead' ? 0 : toCount(head) || toCount(fields[1]?.slice(0, DIGITS))
+      return { id, attempts, sinceMs, details: text === '' ? undefined : decodeDetails(text) }
     }
+    const space = head.indexOf(' ')
+    const sinceMs = toCount(space < 0 ? head : head.slice(0, space))
+    const details = space < 0 ? undefined : decodeDetails(head.slice(space + 1))
+    return { id, attempts, sinceMs, details, isDelivered: head.startsWith('+') }
   }
 
   /** The id by which callers know the job at `key`. */
@@ -110,7 +140,8 @@ export class QueueLayout {
 }
 
 export function encodeJobState(state: JobState): string {
-  return `${Math.floor(state.sinceMs)}/${suffixOf(state)}`
+  const details = state.details === undefined ? '' : ` ${encodeDetails(state.details)}`
+  return `${state.isDelivered ? '+' : ''}${Math.floor(state.sinceMs)}${details}/${suffixOf(state)}`
 }
 
 /** A receipt is `<item number>.<item revision>.<lock revision>.<hash of the lock's id>`. */
@@ -155,7 +186,8 @@ function suffixOf({ id, attempts }: Omit<JobState, 'sinceMs'>): string {
   return id === undefined ? String(attempts) : `${encodeURIComponent(id)}/${attempts}`
 }
 
-function idIn(segment: string): string | undefined {
+/** Decodes the id of a job or the name of a schedule. */
+export function idIn(segment: string): string | undefined {
   try {
     const id = decodeURIComponent(segment)
     return id.length <= LIMITS.jobIdCharsMax ? id : undefined

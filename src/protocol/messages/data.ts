@@ -100,7 +100,7 @@ export type DataRequest =
       readonly end: Key | undefined
       readonly reverse: boolean
       readonly keysOnly: boolean
-      /** Allows the reply to omit all items but the last. */
+      /** Allows the reply to exceed `itemsMax`, and to have only one item without a value, after which the count continues. */
       readonly countOnly?: true | undefined
       readonly itemsMax: number
       readonly bytesMax: number

@@ -8,13 +8,14 @@ import {
   rejectUnknownFields,
   txScopeOf,
 } from '../../client/index.ts'
-import { type Arguments, isTransient } from '../../protocol/coordination/index.ts'
+import { type Arguments, isTransient, type JobDetails } from '../../protocol/coordination/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
 import { rejectArguments, world } from '../coordination.ts'
+import { errorText } from './failure.ts'
 import type { Layout } from './layout.ts'
 import type { QueueLink } from './queue-link.ts'
 import { checkDelay } from './retry-policy.ts'
-import type { Item } from './types.ts'
+import type { Item, JobHistory } from './types.ts'
 
 const RETRY_MS = 200
 const RETRY_PERIOD_MS = 60_000
@@ -22,7 +23,16 @@ const RETRY_PERIOD_MS = 60_000
 const THROTTLED: Return = { reason: 'throttled', delay: 1_000 }
 
 type Return = Omit<Arguments['queues/give-back'], 'receipt'>
-type Ending = 'queues/done' | 'queues/give-back'
+type Ending = 'queues/done' | 'queues/give-back' | 'queues/fail'
+
+/** The key of a job's `StoredDefaults`, which only a typed queue uses. */
+const DEFAULTS = Symbol('defaults')
+
+interface StoredDefaults {
+  readonly kept: string | undefined
+  /** Only a delivery can store defaults. Rejects if it is stale. */
+  readonly keep?: (defaults: string) => Promise<void>
+}
 
 /** One delivery of a job. It is valid while the item and the lock keep their revisions. */
 interface Delivery {
@@ -34,6 +44,7 @@ interface Delivery {
   readonly attempts: number
   readonly lock: Lock
   readonly receipt: string
+  readonly details: JobDetails
 }
 
 /** An item, with the members that only `work` uses. */
@@ -67,7 +78,7 @@ export function itemOf(delivery: Delivery, link: QueueLink, keys: Layout): Taken
       return ok
     } catch (error) {
       // A release would make the job available at once, whatever its delay.
-      if (name === 'queues/give-back') lease.forget()
+      if (name !== 'queues/done') lease.forget()
       throw error
     } finally {
       await lock.release()
@@ -75,9 +86,9 @@ export function itemOf(delivery: Delivery, link: QueueLink, keys: Layout): Taken
   }
   /** Set once the lease has ended under throttling. An ordinary return must not overtake it. */
   let refunding: Promise<unknown> | undefined
-  const giveBack = (fields: Return): Promise<unknown> =>
+  const giveBack = (fields: Return, name: Ending = 'queues/give-back'): Promise<unknown> =>
     refunding ??
-    finish('queues/give-back', fields).catch((error: unknown) => {
+    finish(name, fields).catch((error: unknown) => {
       // The move is atomic, so the item is in either its old position or the new one.
       if (!(error instanceof FlotillaError)) throw error
     })
@@ -90,6 +101,7 @@ export function itemOf(delivery: Delivery, link: QueueLink, keys: Layout): Taken
     id,
     attempts,
     value: delivery.value,
+    ...historyOf(delivery.details),
     get signal() {
       return lock.signal
     },
@@ -98,8 +110,12 @@ export function itemOf(delivery: Delivery, link: QueueLink, keys: Layout): Taken
       return await finish('queues/done')
     },
     async giveBack(options = {}) {
-      rejectUnknownFields(options, 'the argument of giveBack', ['delay'])
-      await giveBack({ delay: checkDelay('delay', options.delay) })
+      rejectUnknownFields(options, 'the argument of giveBack', ['delay', 'error'])
+      await giveBack({ delay: checkDelay('delay', options.delay), ...errorField(options.error) })
+    },
+    async fail(error, ...extra: unknown[]) {
+      rejectArguments('fail', extra)
+      await giveBack(errorField(error), 'queues/fail')
     },
     doneIn(transaction, ...extra: unknown[]) {
       rejectArguments('doneIn', extra)
@@ -113,7 +129,52 @@ export function itemOf(delivery: Delivery, link: QueueLink, keys: Layout): Taken
       return isCurrent
     },
   }
+  const keep = async (defaults: string): Promise<void> => {
+    const store = async (): Promise<boolean> => {
+      leaseOf(lock)
+      return (await link.call('queues/keep-defaults', { receipt, defaults })).ok
+    }
+    const isValid = await whileHeld(lock, store).catch((error: unknown) => {
+      // Work continues during an upgrade.
+      if (error instanceof FlotillaError && error.reason === 'upgrade-required') return true
+      throw error
+    })
+    if (!isValid) throw staleDelivery('started')
+  }
+  attachDefaults(item, { kept: delivery.details.defaults, keep })
   return { item, lock, isFinished: () => isFinished, refund: () => giveBack(THROTTLED) }
+}
+
+/** The public details of a job. Those that it lacks are absent. */
+export function historyOf({ lastError, failedAt, scheduledAt }: JobDetails = {}): JobHistory {
+  return {
+    ...(lastError !== undefined && { lastError }),
+    ...(failedAt !== undefined && { failedAt }),
+    ...(scheduledAt !== undefined && { scheduledAt }),
+  }
+}
+
+export function attachDefaults<Job extends object>(job: Job, defaults: StoredDefaults): Job {
+  return Object.defineProperty(job, DEFAULTS, { value: defaults })
+}
+
+export function defaultsOf(job: object): StoredDefaults | undefined {
+  return (job as { readonly [DEFAULTS]?: StoredDefaults })[DEFAULTS]
+}
+
+export function staleDelivery(action: 'started' | 'completed'): FlotillaError {
+  const message = `the job was not ${action}, because its lease has ended or it was deleted`
+  return new FlotillaError({
+    code: 'PRECONDITION_FAILED',
+    reason: 'lease-lost',
+    message,
+    outcome: 'none',
+    retryable: false,
+  })
+}
+
+function errorField(error: unknown): Return {
+  return error === undefined ? {} : { error: errorText(error) }
 }
 
 /** The keys to delete when the job is done. */

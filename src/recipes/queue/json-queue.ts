@@ -4,12 +4,23 @@
  * once, because a worker with a newer schema may accept it, and an asynchronous schema may fail temporarily.
  */
 import { isPromise, present } from '../../base/index.ts'
-import { invalidArgument, jsonCodec, type Schema, txScopeOf } from '../../client/index.ts'
+import { invalidArgument, jsonCodec, type RequestOptions, type Schema, txScopeOf } from '../../client/index.ts'
 import { backoffMs } from '../../protocol/coordination/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
-import { isThrottled } from './item.ts'
+import { DefaultedInput } from './defaults.ts'
+import { defaultsOf, isThrottled } from './item.ts'
 import type { RetryPolicy } from './retry-policy.ts'
-import type { DeadLetter, DeadLetterOptions, Decoded, Item, JsonQueue, WorkOptions } from './types.ts'
+import type {
+  DeadLetter,
+  DeadLetterOptions,
+  Decoded,
+  Item,
+  JobsOptions,
+  JsonQueue,
+  ListedJob,
+  Schedule,
+  WorkOptions,
+} from './types.ts'
 
 /** Applies whatever the queue's backoff, so that invalid jobs cannot keep a worker busy. */
 const INVALID_BACKOFF_MS_MIN = 1_000
@@ -17,7 +28,9 @@ const INVALID_BACKOFF_MS_MIN = 1_000
 type Stored = Pick<Item, 'id' | 'value'>
 
 /** The methods of `Queue`, which imports this file. */
-type ByteQueue = Omit<JsonQueue<Item['value'], string>, 'work' | 'deadLetters'> & {
+type ByteQueue = Omit<JsonQueue<Item['value'], string>, 'work' | 'deadLetters' | 'jobs' | 'schedules'> & {
+  jobs(options?: JobsOptions): AsyncIterableIterator<ListedJob>
+  schedules(options?: RequestOptions): Promise<Schedule[]>
   work(handler: (job: Item) => unknown, options: WorkOptions): Promise<void>
   deadLetters(options?: DeadLetterOptions): AsyncIterableIterator<DeadLetter>
 }
@@ -31,9 +44,22 @@ export function jsonQueue<Value, Input>(
   const codec = jsonCodec(schema)
   const unvalidated = jsonCodec<Input, Input>(undefined)
 
-  const decode = async ({ id, value: bytes }: Stored): Promise<Decoded<Value>> => {
+  /** For a delivery, it also stores the defaults that the schema has generated. */
+  const stableValue = async (job: Stored): Promise<Value> => {
+    const { id, value: bytes } = job
+    if (schema === undefined) return await codec.decode(bytes, id)
+    const { kept, keep } = defaultsOf(job) ?? {}
+    const input = new DefaultedInput(schema, () => unvalidated.decode(bytes, id), kept)
+    const { value } = (await input.validateKept()) ?? { value: await codec.decode(bytes, id) }
+    const defaults = keep && (await input.toKeep(value))
+    if (defaults !== undefined) await keep?.(defaults)
+    return value
+  }
+
+  const decode = async (job: Stored): Promise<Decoded<Value>> => {
+    const { id, value: bytes } = job
     try {
-      return { bytes, value: await codec.decode(bytes, id), error: undefined }
+      return { bytes, value: await stableValue(job), error: undefined }
     } catch (error) {
       return { bytes, value: undefined, error: decodingError(error, name, id) }
     }
@@ -43,7 +69,8 @@ export function jsonQueue<Value, Input>(
   const accept = async (job: Item, decoded: Decoded<Value>): Promise<Item<Value>> => {
     if (decoded.error === undefined) return withFields(job, { value: decoded.value })
     const { attempts } = job
-    await job.giveBack({ delay: Math.max(policy.delayMsAfter(attempts), backoffMs(attempts, INVALID_BACKOFF_MS_MIN)) })
+    const delay = Math.max(policy.delayMsAfter(attempts), backoffMs(attempts, INVALID_BACKOFF_MS_MIN))
+    await job.giveBack({ delay, error: decoded.error })
     throw decoded.error
   }
 
@@ -87,6 +114,19 @@ export function jsonQueue<Value, Input>(
     async *deadLetters(options) {
       for await (const letter of queue.deadLetters(options)) yield withFields(letter, await decode(letter))
     },
+    async *jobs(options) {
+      for await (const job of queue.jobs(options)) yield withFields(job, await decode(job))
+    },
+    schedule: async (id, options, value, ...rest) =>
+      await queue.schedule(id, options, await codec.encode(value), ...rest),
+    async schedules(options) {
+      const typed = async (each: Schedule) => ({ ...each, ...(await decode({ id: each.name, value: each.value })) })
+      return await Promise.all((await queue.schedules(options)).map(typed))
+    },
+    unschedule: (...call) => queue.unschedule(...call),
+    pause: (...call) => queue.pause(...call),
+    resume: (...call) => queue.resume(...call),
+    retry: (...call) => queue.retry(...call),
     cancel: (...call) => queue.cancel(...call),
     purge: (...call) => queue.purge(...call),
     counts: (...call) => queue.counts(...call),

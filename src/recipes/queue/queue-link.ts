@@ -22,12 +22,7 @@ export class QueueLink {
 
   /** Throws if the client is closed. */
   get scope(): ClientScope {
-    const scope = clientScopeOf(this.#client)
-    if (scope !== undefined) return scope
-    throw invalidArgument(
-      'a queue must have a client that Flotilla created, or one of its namespaces',
-      'wrap a client in a Proxy that binds its methods, and use openStore or createCluster in tests',
-    )
+    return scopeOf(this.#client)
   }
 
   /** Adds the namespace to one of the queue's keys. */
@@ -50,6 +45,15 @@ export class QueueLink {
   ): Promise<Results[Name]> {
     return await this.scope.locks.leader.call(name, this.target, fields, request)
   }
+}
+
+export function scopeOf(client: Client): ClientScope {
+  const scope = clientScopeOf(client)
+  if (scope !== undefined) return scope
+  throw invalidArgument(
+    'a queue must have a client that Flotilla created, or one of its namespaces',
+    'wrap a client in a Proxy that binds its methods, and use openStore or createCluster in tests',
+  )
 }
 
 /** No leader serves a longer name, so its jobs would never be delivered. */

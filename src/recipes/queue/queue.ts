@@ -21,6 +21,7 @@ import { REQUEST_OPTIONS, rejectArguments, world } from '../coordination.ts'
 import { itemOf, type TakenItem } from './item.ts'
 import { jsonQueue } from './json-queue.ts'
 import { Layout } from './layout.ts'
+import { checkState, listDeadLetters, listJobs, listQueues, listSchedules, pages } from './listings.ts'
 import { checkName, QueueLink } from './queue-link.ts'
 import { checkDelay, RetryPolicy } from './retry-policy.ts'
 import type {
@@ -29,12 +30,18 @@ import type {
   DeadLetterOptions,
   DelayOptions,
   Item,
+  JobsOptions,
   JsonQueue,
+  ListedJob,
+  ListedQueue,
+  ListQueuesOptions,
   PurgeOptions,
   PushOptions,
   PushResult,
   QueueCounts,
   QueueOptions,
+  Schedule,
+  ScheduleOptions,
   WorkOptions,
 } from './types.ts'
 import { work } from './worker.ts'
@@ -80,6 +87,15 @@ export class Queue {
     withoutCodec(tx).put(key, value)
   }
 
+  /**
+   * Iterates over the queues in the namespace of `client` that its token covers, in key order.
+   * @example
+   * for await (const { name } of Queue.list(db)) console.log(name, await new Queue(db, name).counts())
+   */
+  static list(client: Client, options: ListQueuesOptions = {}): AsyncIterableIterator<ListedQueue> {
+    return listQueues(client, options)
+  }
+
   /** Appends a job of up to 1 MiB, now or after `delay`. */
   async push(value: Bytes, options: PushOptions = {}, ...extra: never[]): Promise<PushResult> {
     rejectUnknownFields(options, 'push', ['id', 'delay', 'idempotencyKey', ...REQUEST_OPTIONS])
@@ -116,12 +132,12 @@ export class Queue {
   }
 
   /**
-   * Runs `handler` for each job. The job is done if it returns, and given back with backoff if it throws. Waits out
-   * outages, and continues in a cluster that replaces the client's. Resolves once `signal` has aborted and the running
-   * handlers have finished.
+   * Runs `handler` for each job. The job is done if it returns, and given back with backoff if it throws, or made a dead
+   * letter if it throws a `PermanentError`. Waits out outages, and continues in a cluster that replaces the client's.
+   * Resolves once `signal` has aborted and the running handlers have finished.
    */
   work(handler: (job: Item) => unknown, options: WorkOptions = {}): Promise<void> {
-    return work((next, limit) => this.#take(next, limit), this.#policy, handler, options)
+    return work((...call) => this.#take(...call), this.#policy, handler, options)
   }
 
   /** Deletes the job with this id, in any state, and returns whether it existed. Its worker's delivery becomes stale. */
@@ -136,14 +152,68 @@ export class Queue {
     rejectArguments('purge', extra)
     rejectUnknownFields(options, 'purge', ['state', ...REQUEST_OPTIONS])
     const { state, ...request } = options
-    // JSON would omit some other types, which would select all jobs.
-    if (state !== undefined && typeof state !== 'string') throw invalidArgument('state must be a string')
-    for (let total = 0, cursor: string | undefined; ;) {
-      const { count, next } = await this.#link.call('queues/purge', { state, cursor }, request)
+    checkState(state)
+    let total = 0
+    for await (const { count } of pages((cursor) => this.#link.call('queues/purge', { state, cursor }, request)))
       total += count
-      if (next === null) return total
-      cursor = next
-    }
+    return total
+  }
+
+  /** Moves the dead letter with this id to the end of the queue, and resets its attempts. Returns false if there is none. */
+  async retry(id: string, options: RequestOptions = {}): Promise<boolean> {
+    rejectUnknownFields(options, 'retry', REQUEST_OPTIONS)
+    checkId(id, LIMITS.keyBytesMax)
+    return (await this.#link.call('queues/retry', { id }, options)).count === 1
+  }
+
+  /**
+   * Stops all deliveries until `resume`. Pushes continue, and running jobs can finish. Returns false if the queue was
+   * paused already.
+   */
+  async pause(options: RequestOptions = {}): Promise<boolean> {
+    rejectUnknownFields(options, 'pause', REQUEST_OPTIONS)
+    return (await this.#link.call('queues/pause', {}, options)).changed
+  }
+
+  /** Returns false if the queue was not paused. */
+  async resume(options: RequestOptions = {}): Promise<boolean> {
+    rejectUnknownFields(options, 'resume', REQUEST_OPTIONS)
+    return (await this.#link.call('queues/resume', {}, options)).changed
+  }
+
+  /**
+   * Creates or replaces the schedule `name`, which adds one job with `value` at each of its times. Every process can call
+   * this when it starts. Rejects with INVALID_ARGUMENT if the expression or the time zone is not valid.
+   * @example
+   * await reports.schedule('nightly', { cron: '0 2 * * *', timeZone: 'Europe/Oslo' }, 'sales')
+   */
+  async schedule(
+    name: string,
+    options: ScheduleOptions,
+    value: Bytes,
+    ...extra: never[]
+  ): Promise<Pick<Schedule, 'nextAt'>> {
+    rejectArguments('schedule', extra)
+    checkId(name, LIMITS.jobIdCharsMax, 'the name of a schedule')
+    if (typeof options?.cron !== 'string')
+      throw invalidArgument("a schedule must have options such as { cron: '0 2 * * *' }")
+    rejectUnknownFields(options, 'schedule', ['cron', 'timeZone', ...REQUEST_OPTIONS])
+    const { cron, timeZone, ...request } = options
+    if (timeZone !== undefined && typeof timeZone !== 'string') throw invalidArgument('timeZone must be a string')
+    const fields = { schedule: name, cron, timeZone, value: base64(toValue(value)) }
+    return await this.#link.call('queues/schedule', fields, request)
+  }
+
+  /** Deletes a schedule, and returns whether it existed. The jobs that it has added remain. */
+  async unschedule(name: string, options: RequestOptions = {}): Promise<boolean> {
+    rejectUnknownFields(options, 'unschedule', REQUEST_OPTIONS)
+    checkId(name, LIMITS.jobIdCharsMax, 'the name of a schedule')
+    return (await this.#link.call('queues/unschedule', { schedule: name }, options)).ok
+  }
+
+  /** Returns all schedules of the queue. */
+  schedules(options: RequestOptions = {}): Promise<Schedule[]> {
+    return listSchedules(this.#link, options)
   }
 
   /** Counts the jobs in each state. The counts are not a snapshot, and `timeout` applies to each step. */
@@ -152,36 +222,30 @@ export class Queue {
     const keys = this.#keys
     const due = { start: keys.scheduled, end: keys.dueEnd(await this.#timeMs(options)) }
     const count = (range: object): Promise<number> => this.#client.count({ ...options, ...range })
-    const [items, active, ready, delayed, dead] = await Promise.all([
+    const [items, active, ready, delayed, dead, paused] = await Promise.all([
       count({ prefix: keys.items }),
       count({ prefix: keys.taken }),
       count(due),
       count({ prefix: keys.scheduled, start: due.end }),
       count({ prefix: keys.dead }),
+      count({ start: keys.paused, end: `${keys.paused}\0` }),
     ])
-    return { waiting: Math.max(0, items - active) + ready, active, delayed, dead }
+    return { waiting: Math.max(0, items - active) + ready, active, delayed, dead, ...(paused > 0 && { paused: true }) }
   }
 
-  /** Iterates over the jobs that have used all their attempts, oldest first. */
-  async *deadLetters(options: DeadLetterOptions = {}): AsyncIterableIterator<DeadLetter> {
-    rejectUnknownFields(options, 'deadLetters', ['limit', 'reverse', ...REQUEST_OPTIONS])
-    const keys = this.#keys
-    for await (const entry of this.#client.scan({ ...options, prefix: keys.dead })) {
-      const key = new TextDecoder().decode(entry.key)
-      const { id, attempts } = keys.stateOf(key)
-      // Unlike the job's own id, this does not follow the job when it is retried.
-      const letter = { id: keys.publicId(key, undefined) }
-      yield {
-        id: id ?? letter.id,
-        value: new Uint8Array(entry.value),
-        attempts,
-        retry: async (...extra: unknown[]) => {
-          rejectArguments('retry', extra)
-          return (await this.#link.call('queues/retry', letter)).count === 1
-        },
-        remove: async () => (await this.#link.call('queues/cancel', letter)).ok,
-      }
-    }
+  /**
+   * Iterates over the jobs in the order of delivery, followed by the dead letters. A job that changes its state meanwhile
+   * can be missed or appear twice. `timeout` applies to each page.
+   * @example
+   * for await (const { id, lastError } of mails.jobs({ state: 'dead' })) console.log(id, lastError)
+   */
+  jobs(options: JobsOptions = {}): AsyncIterableIterator<ListedJob> {
+    return listJobs(this.#link, options)
+  }
+
+  /** Iterates over the jobs that are no longer tried, oldest first. */
+  deadLetters(options: DeadLetterOptions = {}): AsyncIterableIterator<DeadLetter> {
+    return listDeadLetters(this.#client, this.#link, this.#keys, options)
   }
 
   /**
@@ -199,7 +263,7 @@ export class Queue {
     return (await this.#link.call('queues/time', {}, request)).time
   }
 
-  async #take(options: LockOptions, limit: number): Promise<TakenItem[]> {
+  async #take(options: LockOptions, limit: number, busy?: number): Promise<TakenItem[]> {
     toCallOptions('lock', options)
     if (options.ttl === undefined)
       throw invalidArgument('take must have a ttl: the seconds after which the item of a dead worker is redelivered')
@@ -208,7 +272,7 @@ export class Queue {
     try {
       // A scope tracks one lock per call.
       await scope.track(options, async (linked): Promise<Partial<TakenItem>> => {
-        jobs = await this.#takeFromLeader(scope, linked, limit)
+        jobs = await this.#takeFromLeader(scope, linked, limit, busy)
         return jobs[0] ?? {}
       })
       for (const job of jobs.slice(1)) await scope.track({ ttl: options.ttl }, async () => job)
@@ -219,10 +283,15 @@ export class Queue {
     }
   }
 
-  async #takeFromLeader({ locks }: ClientScope, options: LockOptions, limit: number): Promise<TakenItem[]> {
+  async #takeFromLeader(
+    { locks }: ClientScope,
+    options: LockOptions,
+    limit: number,
+    busy?: number,
+  ): Promise<TakenItem[]> {
     const link = this.#link
     const { ttl, holder, wait = 0, ...request } = options
-    const fields = { ttl, holder: holder?.toWellFormed(), wait, limit, ...this.#policy.fields }
+    const fields = { ttl, holder: holder?.toWellFormed(), wait, limit, busy, ...this.#policy.fields }
     const grant = await locks.leader.wait('queues/take', link.target, fields, request)
     const receivedMs = locks.nowMs()
     const halfTtlMs = 500 * ttl
@@ -232,12 +301,12 @@ export class Queue {
     const renewed = isLate ? await Promise.all(grant.result.jobs.map((job) => this.#tryRenew(job, halfTtlMs))) : []
     // In the new cluster, these receipts could match other jobs.
     if (locks.replacements !== replacements) throw new FlotillaError(clusterReplaced())
-    const hold = ({ id, attempts, receipt, value, encoding }: DeliveredJob, i: number): TakenItem => {
+    const hold = ({ id, attempts, receipt, value, encoding, ...details }: DeliveredJob, i: number): TakenItem => {
       const { number, revision, token } = present(decodeReceipt(receipt), 'a receipt in a supported format')
       const startMs = renewed[i] ? receivedMs : grant.leaseStartMs
       const lock = locks.hold(link.absolute(this.#keys.taken + number), ttl, token, startMs)
       return itemOf(
-        { id, attempts, receipt, number, revision, lock, value: bytesOf(value, encoding) },
+        { id, attempts, receipt, number, revision, lock, details, value: bytesOf(value, encoding) },
         link,
         this.#keys,
       )
@@ -252,9 +321,9 @@ export class Queue {
   }
 }
 
-function checkId(id: string, charsMax: number): void {
+function checkId(id: string, charsMax: number, subject = 'id'): void {
   if (typeof id !== 'string' || id === '' || id.length > charsMax)
-    throw invalidArgument(`id must be a string of 1 to ${charsMax} characters`)
+    throw invalidArgument(`${subject} must be a string of 1 to ${charsMax} characters`)
 }
 
 function delayIn(options: DelayOptions): number {

@@ -36,7 +36,71 @@ export interface PushResult {
 
 export interface PurgeOptions extends RequestOptions {
   /** Deletes only the jobs in this state. */
-  readonly state?: keyof QueueCounts
+  readonly state?: JobState
+}
+
+/** A job is `active` while a worker has it, `delayed` until it is due, and `dead` once it is no longer tried. */
+export type JobState = 'waiting' | 'active' | 'delayed' | 'dead'
+
+export interface JobsOptions extends RequestOptions {
+  /** Lists only the jobs in this state. */
+  readonly state?: JobState
+  /** The most jobs to list. Unlimited by default. */
+  readonly limit?: number
+}
+
+/** Times are Unix milliseconds, on the stores' clocks. */
+export interface JobHistory {
+  /** Why the last failed attempt failed: the first KiB of its error's message, or that its lease expired. */
+  readonly lastError?: string
+  /** When that failure was recorded. An expired lease is recorded by the next take. */
+  readonly failedAt?: number
+  /** The time of the schedule that released the job. */
+  readonly scheduledAt?: number
+}
+
+export interface ListedJob extends JobHistory {
+  readonly id: string
+  readonly state: JobState
+  readonly value: OwnedBytes
+  readonly attempts: number
+  /** When a delayed job becomes available, in Unix milliseconds. */
+  readonly dueAt?: number
+}
+
+export interface ScheduleOptions extends RequestOptions {
+  /** Minute, hour, day of the month, month and day of the week. A sixth, leading field is the second. */
+  readonly cron: string
+  /** The name of an IANA time zone, such as `Europe/Oslo`. Defaults to `UTC`. */
+  readonly timeZone?: string
+}
+
+export interface Schedule {
+  readonly name: string
+  readonly cron: string
+  readonly timeZone: string
+  /**
+   * The time of its next job, in Unix milliseconds. It lies in the past while the queue is paused or has no worker. It is
+   * null if a store did not know the time zone; store the schedule again to revive it.
+   */
+  readonly nextAt: number | null
+  readonly value: OwnedBytes
+}
+
+export interface ListQueuesOptions extends RequestOptions {
+  /** Lists only the queues whose name, followed by a slash, starts with this. */
+  readonly prefix?: string
+}
+
+export interface ListedQueue {
+  /** Relative to the client's namespace. */
+  readonly name: string
+  readonly paused: boolean
+}
+
+export interface GiveBackOptions extends DelayOptions {
+  /** An error or a message, which becomes the job's `lastError`. */
+  readonly error?: unknown
 }
 
 export interface WorkOptions<Job = Item> {
@@ -57,7 +121,7 @@ export interface AnyTx {
 }
 
 /** An item that a worker has taken from a `Queue`. The worker holds a lock on it. */
-export interface Item<Value = OwnedBytes> {
+export interface Item<Value = OwnedBytes> extends JobHistory {
   readonly id: string
   readonly value: Value
   /** The number of deliveries, including this one and those to workers that died. */
@@ -78,11 +142,16 @@ export interface Item<Value = OwnedBytes> {
    * Moves the item to the end of the queue after `delay`, which defaults to the backoff, or to the dead letters after
    * its last attempt. If the cluster is unreachable, the item keeps its position instead.
    */
-  giveBack(options?: DelayOptions): Promise<void>
+  giveBack(options?: GiveBackOptions): Promise<void>
+  /**
+   * Makes the item a dead letter, whatever attempts remain, with `error` as its `lastError`. If the cluster is unreachable,
+   * the item is delivered again instead.
+   */
+  fail(error?: unknown): Promise<void>
 }
 
-/** An item that has used all its attempts. Both methods return false if it is no longer a dead letter. */
-export interface DeadLetter {
+/** An item that has used all its attempts, or failed for good. Both methods return false if it is no longer a dead letter. */
+export interface DeadLetter extends JobHistory {
   readonly id: string
   readonly value: OwnedBytes
   readonly attempts: number
@@ -120,7 +189,15 @@ export interface JsonQueue<Value, Input = Value> {
   cancel(id: string, options?: RequestOptions): Promise<boolean>
   purge(options?: PurgeOptions): Promise<number>
   counts(options?: RequestOptions): Promise<QueueCounts>
-  /** Includes the invalid jobs, which have an `error` instead of a `value`. */
+  retry(id: string, options?: RequestOptions): Promise<boolean>
+  pause(options?: RequestOptions): Promise<boolean>
+  resume(options?: RequestOptions): Promise<boolean>
+  /** Validates the value like `push`. Each job of the schedule gets defaults of its own. */
+  schedule(name: string, options: ScheduleOptions, value: Input): Promise<Pick<Schedule, 'nextAt'>>
+  unschedule(name: string, options?: RequestOptions): Promise<boolean>
+  schedules(options?: RequestOptions): Promise<(Omit<Schedule, 'value'> & Decoded<Value>)[]>
+  /** Includes the invalid jobs, which have an `error` instead of a `value`. So does `deadLetters`. */
+  jobs(options?: JobsOptions): AsyncIterableIterator<Omit<ListedJob, 'value'> & Decoded<Value>>
   deadLetters(options?: DeadLetterOptions): AsyncIterableIterator<Omit<DeadLetter, 'value'> & Decoded<Value>>
 }
 
@@ -130,4 +207,6 @@ export interface QueueCounts {
   readonly active: number
   readonly delayed: number
   readonly dead: number
+  /** Present while the queue is paused. */
+  readonly paused?: true
 }

@@ -7,8 +7,10 @@ import { onAbort, sleep } from '../../base/index.ts'
 import { webTimers } from '../../client/http/transport/index.ts'
 import { invalidArgument, type LockOptions, rejectUnknownFields, toCallOptions } from '../../client/index.ts'
 import { isTransient, TAKE_JOBS_MAX } from '../../protocol/coordination/index.ts'
-import { FlotillaError, isClusterReplaced } from '../../protocol/error-api/index.ts'
-import { isThrottled, type TakenItem } from './item.ts'
+import { isClusterReplaced } from '../../protocol/error-api/index.ts'
+import { world } from '../coordination.ts'
+import { errorText, PermanentError } from './failure.ts'
+import { isThrottled, staleDelivery, type TakenItem } from './item.ts'
 import type { RetryPolicy } from './retry-policy.ts'
 import type { Item, WorkOptions } from './types.ts'
 
@@ -43,7 +45,7 @@ class SlotLimit {
 }
 
 export async function work(
-  take: (options: LockOptions, limit: number) => Promise<readonly TakenItem[]>,
+  take: (options: LockOptions, limit: number, busyMs: number) => Promise<readonly TakenItem[]>,
   policy: RetryPolicy,
   handler: (job: Item) => unknown,
   options: WorkOptions,
@@ -64,32 +66,31 @@ export async function work(
     try {
       await handler(job)
       await job.done()
-      const message = 'the job was not completed, because its lease has ended or it was deleted'
-      if (!isFinished())
-        throw new FlotillaError({
-          code: 'PRECONDITION_FAILED',
-          reason: 'lease-lost',
-          message,
-          outcome: 'none',
-          retryable: false,
-        })
+      if (!isFinished()) throw staleDelivery('completed')
       slots.grow()
     } catch (error) {
       if (isThrottled(error)) {
         slots.halve(limitAtStart)
         await refund()
-      } else await job.giveBack({ delay: policy.delayMsAfter(job.attempts, BACKOFF_MS_DEFAULT) })
+      } else if (error instanceof PermanentError) await job.fail(error)
+      else await job.giveBack({ delay: policy.delayMsAfter(job.attempts, BACKOFF_MS_DEFAULT), error: errorText(error) })
       await onError(error, job)
     }
   }
-  const next = (limit: number, wait: number): Promise<readonly TakenItem[]> =>
-    take({ ...rest, ttl, wait, signal: stop.signal }, limit).catch(async (error: unknown) => {
+  let takenMs = world.clock.nowMs()
+  const next = async (limit: number, wait: number): Promise<readonly TakenItem[]> => {
+    try {
+      return await take({ ...rest, ttl, wait, signal: stop.signal }, limit, Math.ceil(world.clock.nowMs() - takenMs))
+    } catch (error) {
       if (stop.signal.aborted) return []
       // A take carries nothing over from a cluster that has been replaced.
       if (!isTransient(error) && !isClusterReplaced(error)) throw error
       await sleep(webTimers, RETRY_MS)
       return []
-    })
+    } finally {
+      takenMs = world.clock.nowMs()
+    }
+  }
   await dispatch(slots, stop, next, run).finally(unsubscribe)
 }
 

@@ -21,6 +21,7 @@ import {
   type PinnedData,
   type RangeSize,
   type ReadBounds,
+  type RecordCount,
   type ScanOptions,
   type ScanPage,
   type ScrubStats,
@@ -177,6 +178,14 @@ export class OverlayDataStore implements DataStore {
 
   peekPage(options: ScanOptions): ScanPage | undefined {
     return this.#reads.peekPage(options)
+  }
+
+  count(options: ScanOptions): Promise<RecordCount> {
+    return this.#reads.count(options)
+  }
+
+  peekCount(range: KeyRange): RecordCount | undefined {
+    return this.#reads.peekCount(range)
   }
 
   get cache(): CacheStats {

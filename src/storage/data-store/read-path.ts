@@ -6,9 +6,19 @@
 import { isMetadataRow } from '../../base/index.ts'
 import { type DirectedScan, RANGE_BYTES_MAX } from '../cache/known-range.ts'
 import { type KnownRangeLimits, KnownRanges, type Observation } from '../cache/known-ranges.ts'
+import { PageCounts } from '../cache/page-counts.ts'
 import { RecordCache } from '../cache/record-cache.ts'
 import { EXPIRY_INDEX, USER_KEYS_END } from '../data-keys.ts'
-import type { CacheStats, DataKey, KeyRange, ReadBounds, ScanOptions, ScanPage, SortedRun } from '../data-store.ts'
+import type {
+  CacheStats,
+  DataKey,
+  KeyRange,
+  ReadBounds,
+  RecordCount,
+  ScanOptions,
+  ScanPage,
+  SortedRun,
+} from '../data-store.ts'
 import { getInSlices } from '../kv-reads.ts'
 import type { KvStore } from '../kv-store.ts'
 import { engineKey, engineRange } from '../layout.ts'
@@ -41,6 +51,7 @@ export class ReadPath {
   readonly #overlay: Overlay
   readonly #records: RecordCache
   readonly #known: KnownRanges
+  readonly #counts = new PageCounts()
   #isStopped = false
   #hits = 0
   #misses = 0
@@ -142,6 +153,14 @@ export class ReadPath {
     return page.full || (reverse ? known.start <= start : end <= known.end) ? page.finish() : undefined
   }
 
+  count(options: ScanOptions): Promise<RecordCount> {
+    return this.#counts.count({ ...options, end: options.end ?? USER_KEYS_END }, (page) => this.scan(page))
+  }
+
+  peekCount({ start, end = USER_KEYS_END }: KeyRange): RecordCount | undefined {
+    return this.#counts.peek({ start, end })
+  }
+
   #scanRecords(options: ScanOptions & DirectedScan, isExtension: boolean): Promise<ScanPage> {
     const { start, end, reverse, itemsMax } = options
     const page = new PageBuilder(options)
@@ -194,15 +213,18 @@ export class ReadPath {
   /** Must be called right after each write to the overlay, except those of rows that are not records. */
   written(key: DataKey, value: Uint8Array | null): void {
     this.#known.write(key, value)
+    this.#counts.write(key)
   }
 
   runWritten(run: SortedRun): void {
     this.#known.writeRun(run)
+    this.#counts.writeRun(run.keys)
   }
 
   /** Must be called when the overlay drops a group, whose uncovered writes it undoes even outside the group's range. */
   dropped(): void {
     this.#known.clear()
+    this.#counts.clear()
   }
 
   beforeFlush(): void {
@@ -219,11 +241,13 @@ export class ReadPath {
   replaced(range: KeyRange): void {
     this.#records.invalidateRange(range)
     this.#known.clear()
+    this.#counts.clear()
   }
 
   /** Gets may have returned an obsolete version of the key, until it was rewritten. */
   repaired(key: DataKey): void {
     this.#records.invalidate([key])
+    this.#counts.write(key)
   }
 
   /** Starts no further background reads. */

@@ -15,7 +15,7 @@ import {
   type ListRequest,
   type Request,
 } from '../../protocol/index.ts'
-import type { DataKey, DataReader, ScanOptions, ScanPage } from '../../storage/index.ts'
+import type { DataKey, DataReader, KeyRange, RecordCount, ScanOptions, ScanPage } from '../../storage/index.ts'
 import type { ContentionManager } from '../contention/contention-manager.ts'
 import { type Call, respondWithError } from '../replica/call.ts'
 import { corruptionIn, rethrow } from '../replica/corruption.ts'
@@ -100,6 +100,8 @@ export class ReadServer {
         continue
       }
       if (request.kind === 'get') this.#get(replica, call, request, confirmedMs, asOfMs)
+      else if (request.kind === 'scan' && request.countOnly && !request.reverse)
+        this.#count(replica, call, request, confirmedMs, asOfMs)
       else if (request.kind === 'scan') this.#scan(replica, call, request, confirmedMs, asOfMs)
       else if (request.kind === 'list') this.#list(replica, call, request)
       else if (request.kind === 'decision') this.#decision(replica, call, request)
@@ -259,36 +261,96 @@ export class ReadServer {
     return { expiresInSeconds: secondsLeft(dueMs, nowMs) }
   }
 
-  #scan(
-    replica: Replica,
-    call: Call,
-    request: Request & { readonly kind: 'scan' },
-    confirmedMs: number,
-    asOfMs: number,
-  ): void {
+  #scan(replica: Replica, call: Call, request: ScanRequest, confirmedMs: number, asOfMs: number): void {
     this.#scanPage(replica, call, request, request.voucher?.unseen, (page, conflict) => {
       const isStale = request.consistency === 'stale'
       if (conflict !== undefined && !isStale) {
         this.#locked(replica, call, pageAccess(request, page))
         return
       }
-      const returned = request.countOnly === true ? page.items.slice(-1) : page.items
-      const items: Item[] = returned.map(({ key, value }) => {
+      const items: Item[] = page.items.map(({ key, value }) => {
         const record = readRecord(value)
         const item = { key, value: request.keysOnly ? EMPTY_BYTES : record.value, revision: record.revision }
         const isLimited = record.dueMs !== undefined && request.withTtls === true
         return isLimited ? { ...item, ...this.#remainingTtl(replica, record) } : item
       })
-      if (request.trace !== undefined) this.#traces.read(replica, call, confirmedMs)
-      call.respond({
-        kind: 'scan',
-        items,
-        more: page.more,
-        timing: { raftMs: confirmedMs - call.arrivedMs, applyMs: this.#clock.nowMs() - confirmedMs },
-        epoch: replica.shard.epoch,
-        stalenessMs: this.#staleness(call, conflict === undefined ? asOfMs : Number.NEGATIVE_INFINITY),
-        ...(request.countOnly && { omitted: page.items.length - items.length }),
-      })
+      this.#respondToScan(
+        replica,
+        call,
+        { items, more: page.more },
+        confirmedMs,
+        conflict === undefined ? asOfMs : Number.NEGATIVE_INFINITY,
+      )
+    })
+  }
+
+  /**
+   * A page of a count is one operation of load. If each key were one, polling the size of a range would split it, although
+   * the store reads only the pages that have changed.
+   */
+  #count(replica: Replica, call: Call, request: ScanRequest, confirmedMs: number, asOfMs: number): void {
+    const range = withinShard(replica, request)
+    const options = {
+      ...range,
+      reverse: false,
+      keysOnly: false,
+      itemsMax: request.itemsMax,
+      bytesMax: request.bytesMax,
+    }
+    const known = this.#data.peekCount(range)
+    const cost = scanCost(options)
+    if (known === undefined && !this.#scheduler.admits(call, cost)) {
+      this.#defer(replica, call, cost)
+      return
+    }
+    const locked = replica.machine.locks?.within(range, 'read') ?? []
+    const deliver = ({ count, last }: RecordCount): void => {
+      replica.load.scanned(range.start, [], 0, request.voucher?.unseen)
+      // The router continues after the only item, and counts it.
+      const items = last === undefined ? [] : [{ key: last, value: EMPTY_BYTES, revision: 0 }]
+      const page = { items, more: last !== undefined }
+      const isLocked = locked.some(({ key }) => isOnPage(key, page, false))
+      if (isLocked && request.consistency !== 'stale') this.#locked(replica, call, pageAccess(request, page))
+      else
+        this.#respondToScan(
+          replica,
+          call,
+          { ...page, omitted: count - items.length },
+          confirmedMs,
+          isLocked ? Number.NEGATIVE_INFINITY : asOfMs,
+        )
+    }
+    if (known !== undefined) {
+      deliver(known)
+      return
+    }
+    const { dataGeneration } = replica
+    this.#scheduler.start(cost)
+    this.#data.count(options).then(
+      (counted) => {
+        this.#scheduler.finish(cost, counted.bytes)
+        if (replica.dataGeneration !== dataGeneration) respondWithError(call, replicaReplaced(replica.group))
+        else deliver(counted)
+      },
+      (error: unknown) => this.#failRead(replica, dataGeneration, call, cost, error),
+    )
+  }
+
+  #respondToScan(
+    replica: Replica,
+    call: Call,
+    page: { readonly items: readonly Item[]; readonly more: boolean; readonly omitted?: number },
+    confirmedMs: number,
+    asOfMs: number,
+  ): void {
+    const { request } = call
+    if (request.kind === 'scan' && request.trace !== undefined) this.#traces.read(replica, call, confirmedMs)
+    call.respond({
+      kind: 'scan',
+      ...page,
+      timing: { raftMs: confirmedMs - call.arrivedMs, applyMs: this.#clock.nowMs() - confirmedMs },
+      epoch: replica.shard.epoch,
+      stalenessMs: this.#staleness(call, asOfMs),
     })
   }
 
@@ -339,10 +401,7 @@ export class ReadServer {
     unseen: number | undefined,
     respond: (page: ScanPage, conflict: LockConflict | undefined) => void,
   ): void {
-    const { shard } = replica
-    const start = request.start > shard.start ? request.start : shard.start
-    const end =
-      shard.end === undefined || (request.end !== undefined && request.end < shard.end) ? request.end : shard.end
+    const { start, end } = withinShard(replica, request)
     const { reverse, itemsMax, bytesMax } = request
     const whole = { start, end, reverse, keysOnly: false, itemsMax, bytesMax }
     const known = this.#data.peekPage(whole)
@@ -390,6 +449,7 @@ export class ReadServer {
   }
 }
 
+type ScanRequest = Request & { readonly kind: 'scan' }
 type GetRequest = Request & { readonly kind: 'get' }
 type DataRead = Request & { readonly kind: 'get' | 'scan' | 'list' | 'decision' | 'locks' }
 
@@ -410,6 +470,13 @@ function countFollowerRead(replica: Replica, { request }: Call, operations: numb
 }
 
 type PageRequest = Pick<ScanOptions, 'start' | 'end' | 'reverse' | 'itemsMax' | 'bytesMax'>
+
+function withinShard({ shard }: Replica, request: KeyRange): KeyRange {
+  const start = request.start > shard.start ? request.start : shard.start
+  const end =
+    shard.end === undefined || (request.end !== undefined && request.end < shard.end) ? request.end : shard.end
+  return { start, end }
+}
 
 /** The part of the requested range that the page covers. */
 function pageAccess({ start, end, reverse }: PageRequest, { items, more }: ScanPage): Access {

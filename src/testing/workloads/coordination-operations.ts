@@ -1,4 +1,4 @@
-/** Producers, workers and lock holders. Some holders die, and some act after their lease has expired. */
+/** Producers, workers, operators and lock holders. Some holders die, and some act after their lease has expired. */
 import { CLOCK_RATE_RATIO_MAX, type Clock, sleep } from '../../base/index.ts'
 import {
   longPoll,
@@ -12,7 +12,7 @@ import {
 import type { Router } from '../../router/index.ts'
 import { WALL_START_MS } from '../sim/simulated-process.ts'
 import type { Grant } from './grant-history.ts'
-import type { DrawContext, OperationKind, PlannedOperation } from './planned-operation.ts'
+import type { DrawContext, OperationKind, PlannedOperation, Span } from './planned-operation.ts'
 import { reservedKey } from './reserved-keys.ts'
 
 export const QUEUE = reservedKey(2, 'jobs')
@@ -23,15 +23,18 @@ export const QUEUE_CUTS = [
   LAYOUT.items,
   LAYOUT.items + padded(safeCounter(0, 0, WALL_START_MS + 8_000)),
   LAYOUT.last,
+  LAYOUT.paused,
   LAYOUT.taken,
+  LAYOUT.upcoming,
 ]
 const TTL_SECONDS = 1
 
 export const COORDINATION: OperationKind = {
   weight: 12,
   draw(context) {
-    const roll = context.random.below(10)
-    return roll < 2 ? push(context) : hold(context, roll < 7 ? 'queues/take' : 'locks/acquire')
+    const roll = context.random.below(22)
+    if (roll >= 20) return roll === 20 ? pauseBriefly(context) : schedule(context)
+    return roll < 4 ? push(context) : hold(context, roll < 14 ? 'queues/take' : 'locks/acquire')
   },
 }
 
@@ -48,6 +51,49 @@ function push({ random, newValue }: DrawContext): PlannedOperation {
       const isNone = end.kind === 'error' && end.error.outcome === 'none'
       coordination.pushes.set(job, end.kind === 'response' ? 'done' : isNone ? 'none' : 'unknown')
     },
+  }
+}
+
+/** Takes a job during the pause, so that a delivery would not go unnoticed. */
+function pauseBriefly(context: DrawContext): PlannedOperation {
+  const { nowMs } = context
+  const take = hold(context, 'queues/take')
+  let pause: Span | undefined
+  let resume: Span | undefined
+  return {
+    kind: 'pause',
+    text: `pause, ${take.text}, and resume`,
+    keys: [LAYOUT.last],
+    async perform(router, timeoutMs, clock) {
+      const call = { timeoutMs: timeoutMs / 4 }
+      const calledMs = nowMs()
+      try {
+        await router.coordinate('queues/pause', QUEUE, {}, call)
+        pause = { calledMs, returnedMs: nowMs() }
+        await take.perform(router, call.timeoutMs, clock)
+      } finally {
+        resume = { calledMs: nowMs(), returnedMs: Number.POSITIVE_INFINITY }
+        await router.coordinate('queues/resume', QUEUE, {}, call)
+        resume = { ...resume, returnedMs: nowMs() }
+      }
+    },
+    recordOutcome(recorder, ...outcome) {
+      take.recordOutcome(recorder, ...outcome)
+      if (pause !== undefined) recorder.coordination.pauses.push(pause)
+      if (resume !== undefined) recorder.coordination.resumes.push(resume)
+    },
+  }
+}
+
+/** The expressions share times, which a change from one to the other must not release again. */
+function schedule({ random }: DrawContext): PlannedOperation {
+  const fields = { schedule: 'tick', cron: random.chance(700) ? '* * * * * *' : '*/2 * * * * *', value: btoa('tick') }
+  return {
+    kind: 'schedule',
+    text: `schedule ${fields.cron}`,
+    keys: [LAYOUT.last],
+    perform: (router, timeoutMs) => router.coordinate('queues/schedule', QUEUE, fields, { timeoutMs }),
+    recordOutcome() {},
   }
 }
 
@@ -73,7 +119,14 @@ function hold({ random, newValue, nowMs }: DrawContext, name: WaitingName): Plan
     const held = heldBy(result)
     if (held === undefined) return
     const untilMs = calledMs + (1000 * TTL_SECONDS) / CLOCK_RATE_RATIO_MAX
-    grant = { subject: held.subject, order: held.order, receivedMs: nowMs(), untilMs, completion: 'none' }
+    grant = {
+      subject: held.subject,
+      order: held.order,
+      ...(!isLock && { takenMs: calledMs }),
+      receivedMs: nowMs(),
+      untilMs,
+      completion: 'none',
+    }
     if (dies) return
     await pause(isLate ? 2_500 : 20)
     grant.untilMs = Math.min(untilMs, nowMs())
@@ -95,5 +148,8 @@ function hold({ random, newValue, nowMs }: DrawContext, name: WaitingName): Plan
 function heldBy(result: Results[WaitingName]) {
   if ('token' in result) return { subject: LOCK, order: result.token, proof: { token: result.token } }
   const [job] = result.jobs
-  return job && { subject: job.value, order: job.attempts, proof: { receipt: job.receipt } }
+  if (job === undefined) return undefined
+  // Two jobs for one time of the schedule would appear as a repeated delivery.
+  const subject = job.scheduledAt === undefined ? job.value : `${job.value} at ${job.scheduledAt}`
+  return { subject, order: job.attempts, proof: { receipt: job.receipt } }
 }

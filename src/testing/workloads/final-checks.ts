@@ -62,6 +62,9 @@ export async function checkLastJobs(world: World): Promise<void> {
   for (const grant of history.grants)
     grant.untilMs -= world.freezes.ttlShortfallMs(grant.receivedMs - world.settings.load.timeoutMsMax, grant.receivedMs)
   for (const violation of checkGrants(history, [...stored.values()])) world.fail(violation)
+  await retryUntilSuccess(world, gateway, 'resume the queue', (router) =>
+    router.coordinate('queues/resume', QUEUE, {}, CALL),
+  )
   const waiting = new Set([...stored].flatMap(([key, job]) => (key.startsWith(LAYOUT.items) ? job : [])))
   for (let attempt = 0; attempt < 60 && waiting.size > 0; attempt++) {
     const take = { request: `last-worker-request-${attempt}`, ttl: 2, limit: 100 }

@@ -5,6 +5,8 @@ export interface Grant {
   readonly subject: string
   /** The job's attempt, or the fencing token. */
   readonly order: number
+  /** For a job: when its take was called. */
+  readonly takenMs?: number
   readonly receivedMs: number
   /** The holder may rely on the grant until then: the end of its lease, or the start of its release. */
   untilMs: number
@@ -12,13 +14,18 @@ export interface Grant {
   completion: 'none' | 'unknown' | 'done'
 }
 
+type Call = Readonly<Record<'calledMs' | 'returnedMs', number>>
+
 export interface GrantHistory {
   readonly pushes: Map<string, 'none' | 'unknown' | 'done'>
   readonly grants: Grant[]
+  /** The pauses that succeeded, and all attempts to resume. One with an unknown outcome never returns. */
+  readonly pauses: Call[]
+  readonly resumes: Call[]
 }
 
 /** Returns the violations. `stored` has the values of the remaining jobs. */
-export function checkGrants({ pushes, grants }: GrantHistory, stored: readonly string[]): string[] {
+export function checkGrants({ pushes, grants, pauses, resumes }: GrantHistory, stored: readonly string[]): string[] {
   const violations: string[] = []
   const newest = new Map<string, Grant>()
   for (const grant of [...grants].sort((one, other) => one.order - other.order)) {
@@ -38,6 +45,14 @@ export function checkGrants({ pushes, grants }: GrantHistory, stored: readonly s
     if (copies > (completion === 'done' ? 0 : 1)) violations.push(`${job} has a surplus copy`)
     if (copies === 0 && completion === 'none' && (outcome === 'done' || newest.has(job)))
       violations.push(`${job} was lost`)
+  }
+  for (const pause of pauses) {
+    const endMs = Math.min(
+      ...resumes.filter(({ returnedMs }) => returnedMs >= pause.calledMs).map(({ calledMs }) => calledMs),
+    )
+    for (const { subject, takenMs = Number.NEGATIVE_INFINITY, receivedMs } of grants)
+      if (takenMs >= pause.returnedMs && receivedMs <= endMs && takenMs < receivedMs)
+        violations.push(`${subject} was delivered at ${receivedMs} ms, while the queue was paused`)
   }
   return violations
 }

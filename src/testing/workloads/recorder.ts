@@ -26,7 +26,7 @@ export class Recorder {
   readonly #transactions = new Map<object, ListTransaction>()
   readonly #audits: Audit[] = []
   readonly tickets: TicketCall[] = []
-  readonly coordination: GrantHistory = { pushes: new Map(), grants: [] }
+  readonly coordination: GrantHistory = { pushes: new Map(), grants: [], pauses: [], resumes: [] }
   /** The history of the counter workload. */
   readonly counters: Operation[] = []
   /** Violations that a client has detected directly. */

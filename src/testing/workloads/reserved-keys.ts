@@ -3,6 +3,7 @@
  * usually span several shards.
  */
 import type { Key } from '../../../shard-map/index.ts'
+import { QUEUE_CATALOG } from '../../protocol/coordination/index.ts'
 
 /** No other simulated key has this prefix. */
 export const RESERVED_IN_THE_MIDDLE = 'V~'
@@ -14,5 +15,5 @@ export function reservedKey(number: number, name: string): Key {
 }
 
 export function isReserved(key: Key): boolean {
-  return PREFIXES.some((prefix) => key.startsWith(prefix))
+  return PREFIXES.some((prefix) => key.startsWith(prefix)) || key.startsWith(QUEUE_CATALOG)
 }

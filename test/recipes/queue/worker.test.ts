@@ -6,10 +6,11 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Client } from '../../../src/client/index.ts'
 import { RateLimit } from '../../../src/gateway/middleware/token-usage.ts'
 import { errorValue, FlotillaError } from '../../../src/protocol/index.ts'
-import { type Item, Queue, type WorkOptions } from '../../../src/recipes/index.ts'
+import { type Item, Queue } from '../../../src/recipes/index.ts'
 import { startStore } from '../../support/cluster/running-store.ts'
 import { TestCluster } from '../../support/cluster/test-cluster.ts'
 import { countRequests } from '../count-requests.ts'
+import { workFor as deliveriesIn } from './workers.ts'
 
 const CLUSTER = { stores: 1 }
 const ONCE = { maxAttempts: 1 }
@@ -17,22 +18,9 @@ const EMPTY = { waiting: 0, active: 0, delayed: 0, dead: 0 }
 const failure = (code: 'OVERLOADED' | 'NOT_READY' | 'INVALID_ARGUMENT'): Promise<never> =>
   Promise.reject(new FlotillaError(errorValue(code, 'injected', { outcome: 'none' })))
 
-/** Runs a worker for `durationMs`, and returns the attempt of each delivery. */
-async function workFor(
-  queue: Queue,
-  durationMs: number,
-  handler: (job: Item, delivery: number) => unknown = () => {},
-  options: WorkOptions = {},
-): Promise<number[]> {
-  const attempts: number[] = []
-  const stop = new AbortController()
-  setTimeout(() => stop.abort(), durationMs)
-  await queue.work((job) => handler(job, attempts.push(job.attempts)), {
-    onError() {},
-    ...options,
-    signal: stop.signal,
-  })
-  return attempts
+/** Returns the attempt of each delivery. */
+async function workFor(...call: Parameters<typeof deliveriesIn>): Promise<number[]> {
+  return (await deliveriesIn(...call)).map(({ attempts }) => attempts)
 }
 
 /** Runs `before` ahead of each lock or queue operation. */

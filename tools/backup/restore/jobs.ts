@@ -1,19 +1,22 @@
 /**
  * Separates the jobs of queues from the other records. Queues are not registered anywhere, so a job is recognised by the
- * end of its key, which also works in any namespace. A queue's other keys cause no delivery, and count as data.
+ * end of its key, which also works in any namespace. The timer of a schedule counts as a job, and must not be restored
+ * before its definition. A queue's other keys cause no delivery, and count as data.
  */
 import { RecordCursor, RecordPacker } from '../../../src/chunks/index.ts'
 import { padded, QueueLayout } from '../../../src/protocol/coordination/index.ts'
 import { BATCH_OPS_MAX } from '../../transfer/batches.ts'
 import { chunksOf, type Partition } from './partitions.ts'
 
-const { items: ITEMS, scheduled: SCHEDULED } = new QueueLayout('')
+const { items: ITEMS, scheduled: SCHEDULED, upcoming: UPCOMING } = new QueueLayout('')
 const NUMBER = `\\d{${padded(0).length}}`
-const JOB_KEY = new RegExp(`(?:${ITEMS}${NUMBER}|${SCHEDULED}${NUMBER}(?:/[^/]*){1,2}/\\d+)$`)
+const JOB_KEY = new RegExp(
+  `(?:${ITEMS}${NUMBER}|${SCHEDULED}${NUMBER}(?:/[^/]*){1,2}/\\d+|${UPCOMING}${NUMBER}/[^/]+)$`,
+)
 
 /** Returns the other records, and the number of jobs. */
 export function withoutJobs(records: Buffer): { readonly data: Buffer; readonly jobs: number } {
-  if (!records.includes(ITEMS) && !records.includes(SCHEDULED)) return { data: records, jobs: 0 }
+  if (![ITEMS, SCHEDULED, UPCOMING].some((part) => records.includes(part))) return { data: records, jobs: 0 }
   const packer = new RecordPacker(records.length)
   let jobs = 0
   for (const cursor = new RecordCursor(records); cursor.next();) {

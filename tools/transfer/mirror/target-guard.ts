@@ -10,6 +10,7 @@ import { createHash } from 'node:crypto'
 import type { Key } from '../../../shard-map/index.ts'
 import { sleep } from '../../../src/base/index.ts'
 import type { BulkResult } from '../../../src/client/index.ts'
+import { QUEUE_CATALOG } from '../../../src/protocol/coordination/index.ts'
 import type { KeySpan } from '../../../src/protocol/index.ts'
 import { tokenCoverage } from '../../../src/router/index.ts'
 import { CliError, displayKey, EXIT, keyOf } from '../../cli/index.ts'
@@ -150,6 +151,8 @@ export class TargetGuard {
 
   /** The response to an own write may arrive after its event. */
   #classify(key: Key, revision: number): void {
+    // The target's leaders maintain these keys even if its queues are only read.
+    if (key.startsWith(QUEUE_CATALOG)) return
     if (this.#nowMs < this.#inheritedUntilMs && this.#inherited.has(keyDigest(key))) this.#options.onStale(key)
     else this.#unexplained.set(`${revision} ${key}`, key)
   }

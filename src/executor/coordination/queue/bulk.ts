@@ -1,16 +1,12 @@
-/**
- * The operations on many jobs. Each call handles one page atomically and returns a cursor, which is the base64url form of
- * the remaining range relative to the queue: `<start>.<end>`.
- */
+/** The operations that change many jobs. Each call handles one page atomically, and returns a cursor. */
 import type { Key } from '../../../../shard-map/index.ts'
 import { bytesToLatin1, LIMITS } from '../../../base/index.ts'
 import type { Operation, Results } from '../../../protocol/coordination/index.ts'
-import { endOf, type JobTable } from './job-table.ts'
+import type { JobTable } from './job-table.ts'
+import { below, fromCursor, type Range, remaining, scheduledRanges, toCursor, within } from './ranges.ts'
 
 const PAGE_ITEMS = 200
 const FILL_MAX = 0.9
-
-type Range = readonly [start: Key, end: Key]
 
 export async function purge(
   jobs: JobTable,
@@ -19,29 +15,23 @@ export async function purge(
   const { draft, keys, wallMs } = jobs
   const items = below(keys.items)
   const ids = below(keys.idKey(''))
+  const { due, delayed } = scheduledRanges(keys, wallMs)
   // In the order in which jobs move, so that a job cannot evade the purge unless a worker returns it.
   const ranges: readonly Range[] = {
     all: [below(keys.scheduled), items, below(keys.dead), ids],
-    waiting: [[keys.scheduled, keys.dueEnd(wallMs)] as const, items],
+    waiting: [due, items],
     active: [items],
-    delayed: [[keys.dueEnd(wallMs), endOf(keys.scheduled)] as const],
+    delayed: [delayed],
     dead: [below(keys.dead)],
   }[state ?? 'all']
-  const resumed = fromCursor(jobs, cursor)
-  // The delayed range starts at the present, which can overtake the cursor.
-  const first =
-    resumed === undefined
-      ? 0
-      : ranges.findIndex(([start, end]) => resumed[0] <= end && (resumed[0] >= start || resumed[1] === end))
-  if (first < 0) return { count: 0, next: null }
   let count = 0
-  for (const [i, range] of ranges.slice(first).entries()) {
-    const [start, end] = i === 0 ? within(range, resumed) : range
-    if (range === ids) return { count, next: toCursor(jobs, await sweepIds(jobs, start, end), end) }
+  for (const { range, part } of remaining(keys, ranges, cursor)) {
+    const [start, end] = part
+    if (range === ids) return { count, next: toCursor(keys, await sweepIds(jobs, start, end), end) }
     const page = await draft.list(start, end, PAGE_ITEMS)
     await draft.fetch(page.items.flatMap(({ key }) => jobs.companionsOf(key)))
     for (const { key, revision } of page.items) {
-      if (draft.fill >= FILL_MAX) return { count, next: toCursor(jobs, key, end) }
+      if (draft.fill >= FILL_MAX) return { count, next: toCursor(keys, key, end) }
       const [, taken] = jobs.companionsOf(key)
       const isActive = taken !== undefined && draft.get(taken) !== undefined
       const isSelected = state === undefined || isActive === (state === 'active')
@@ -49,7 +39,7 @@ export async function purge(
       jobs.remove(key)
       count++
     }
-    if (page.next !== undefined) return { count, next: toCursor(jobs, page.next, end) }
+    if (page.next !== undefined) return { count, next: toCursor(keys, page.next, end) }
   }
   return { count, next: null }
 }
@@ -71,31 +61,18 @@ export async function retryDeadLetters(
   { id, cursor }: Operation<'queues/retry'>,
 ): Promise<Results['queues/retry']> {
   const { draft, keys } = jobs
-  const [start, end] = within(below(keys.dead), fromCursor(jobs, cursor) ?? (await rangeToRetry(jobs, id)))
+  const [start, end] = within(below(keys.dead), fromCursor(keys, cursor) ?? (await rangeToRetry(jobs, id)))
   const page = await draft.scan(start, end, PAGE_ITEMS)
+  await draft.fetch(page.items.flatMap(({ key }) => jobs.companionsOf(key)))
   let count = 0
   for (const { key } of page.items) {
-    if (draft.fill >= FILL_MAX) return { count, next: toCursor(jobs, key, end) }
+    if (draft.fill >= FILL_MAX) return { count, next: toCursor(keys, key, end) }
     const letter = draft.get(key)
     if (letter === undefined) continue
-    await jobs.add(letter.value, { id: jobs.remove(key).id, attempts: 0, sinceMs: jobs.wallMs })
+    await jobs.add(letter.value, { ...jobs.remove(key), attempts: 0, sinceMs: jobs.wallMs })
     count++
   }
-  return { count, next: toCursor(jobs, page.next, end) }
-}
-
-export async function listDeadLetters(
-  jobs: JobTable,
-  { cursor, limit = LIMITS.scanPageItemsDefault }: Operation<'queues/dead-letters'>,
-): Promise<object> {
-  const [start, end] = within(below(jobs.keys.dead), fromCursor(jobs, cursor))
-  const { items, next } = await jobs.draft.scan(start, end, limit)
-  const listed: object[] = []
-  for (const { key, value } of items) {
-    if (jobs.draft.fill >= FILL_MAX) return { jobs: listed, next: toCursor(jobs, key, end) }
-    listed.push(jobs.describe(key, value, jobs.stateOf(key)))
-  }
-  return { jobs: listed, next: toCursor(jobs, next, end) }
+  return { count, next: toCursor(keys, page.next, end) }
 }
 
 /** Excludes later dead letters, or jobs that fail again could be retried without end. */
@@ -103,25 +80,4 @@ async function rangeToRetry(jobs: JobTable, id: string | undefined): Promise<Ran
   const { dead } = jobs.keys
   const last = id === undefined ? (await jobs.draft.list(...below(dead), 1, true)).items[0]?.key : await jobs.locate(id)
   return last === undefined ? [dead, dead] : [id === undefined ? dead : last, `${last}\0`]
-}
-
-function below(prefix: Key): Range {
-  return [prefix, endOf(prefix)]
-}
-
-function within([start, end]: Range, [from, to]: Range = [start, end]): Range {
-  return [from > start ? from : start, to < end ? to : end]
-}
-
-function toCursor({ keys }: JobTable, start: Key | undefined, end: Key): string | null {
-  const encode = (key: Key): string => Buffer.from(key.slice(keys.base.length), 'latin1').toString('base64url')
-  return start === undefined ? null : `${encode(start)}.${encode(end)}`
-}
-
-function fromCursor({ keys }: JobTable, cursor: string | undefined): Range | undefined {
-  if (cursor === undefined) return undefined
-  const decode = (text = ''): Key =>
-    (keys.base + Buffer.from(text, 'base64url').toString('latin1')).slice(0, LIMITS.keyBytesMax + 1)
-  const [start, end] = cursor.split('.')
-  return [decode(start), decode(end)]
 }

@@ -1,10 +1,10 @@
-/** Counts the jobs of a queue. This runs outside its rounds, because it takes time in proportion to the backlog. */
+/** Counts the jobs of a queue. Stores remember the counts of unchanged pages, so polling reads only the ends of a backlog. */
 import type { Key } from '../../../../shard-map/index.ts'
 import type { QueueLayout, Results } from '../../../protocol/coordination/index.ts'
 import { errorValue, FlotillaError } from '../../../protocol/index.ts'
 import type { ExecutorContext } from '../../group.ts'
 import { Draft } from '../draft.ts'
-import { endOf } from './job-table.ts'
+import { endOf } from './ranges.ts'
 
 export async function countJobs(
   { router, clock }: ExecutorContext,
@@ -24,16 +24,19 @@ export async function countJobs(
     }
     return total
   }
+  const draft = new Draft(router, {})
   const [items, active, due, delayed, dead, sinceMs] = await Promise.all([
     count(keys.items),
     count(keys.taken),
     count(keys.scheduled, keys.dueEnd(wallMs)),
     count(keys.dueEnd(wallMs), endOf(keys.scheduled)),
     count(keys.dead),
-    oldestSinceMs(new Draft(router, {}), keys, wallMs),
+    oldestSinceMs(draft, keys, wallMs),
+    draft.fetch([keys.paused]),
   ])
   const oldestAge = sinceMs === 0 ? null : Math.max(0, wallMs - sinceMs)
-  return { waiting: Math.max(0, items - active) + due, active, delayed, dead, oldestAge }
+  const pause = draft.peek(keys.paused) && ({ paused: true } as const)
+  return { waiting: Math.max(0, items - active) + due, active, delayed, dead, oldestAge, ...pause }
 }
 
 /** Returns 0 if no job is waiting or active, or the first has no stored time. */

@@ -5,7 +5,8 @@
  */
 import type { Key } from '../../../../shard-map/index.ts'
 import { type Clock, LIMITS } from '../../../base/index.ts'
-import { endOf, type JobTable } from './job-table.ts'
+import type { JobTable } from './job-table.ts'
+import { endOf } from './ranges.ts'
 
 const PAGE_ITEMS = 300
 /** Values of unknown size are fetched this many at a time. */
@@ -166,6 +167,7 @@ export class JobFinder {
     const jobs = this.#jobs
     const { draft, keys, wallMs } = jobs
     const { items, next } = await draft.scan(keys.scheduled, keys.dueEnd(wallMs), PAGE_ITEMS)
+    await draft.fetch(items.flatMap(({ key }) => jobs.companionsOf(key)))
     let left = items.length
     for (const { key } of items) {
       if (draft.fill >= PROMOTION_FILL) break

@@ -1,8 +1,11 @@
 /** Stores, finds and removes the jobs of a queue within one round, and keeps the index of their ids. */
 import type { Key } from '../../../../shard-map/index.ts'
-import { bytesToLatin1, LIMITS, present, type Random, utf8Decode } from '../../../base/index.ts'
+import { bytesToLatin1, LIMITS, present, type Random } from '../../../base/index.ts'
 import {
+  cutError,
+  encodeDetails,
   encodeJobState,
+  type JobDetails,
   type JobState,
   numberIn,
   padded,
@@ -17,6 +20,14 @@ export interface Numbering {
   highest: number
 }
 
+export interface TableSources {
+  readonly random: Random
+  /** Whether the cluster's format has the details of jobs. */
+  storesDetails(): boolean
+  /** Enters the queue in the catalog. */
+  enter(): Promise<void>
+}
+
 export class JobTable {
   readonly draft: Draft
   readonly keys: QueueLayout
@@ -25,7 +36,7 @@ export class JobTable {
   readonly appended: Key[] = []
   /** The earliest due time that this round has scheduled. */
   dueMs = Number.POSITIVE_INFINITY
-  readonly #random: Random
+  readonly #sources: TableSources
   readonly #numbering: Numbering
   #checksLast: boolean
   #scheduled = 0
@@ -35,28 +46,45 @@ export class JobTable {
     draft: Draft,
     keys: QueueLayout,
     wallMs: number,
-    random: Random,
+    sources: TableSources,
     numbering: Numbering,
     checksLast: boolean,
   ) {
     this.draft = draft
     this.keys = keys
     this.wallMs = wallMs
-    this.#random = random
+    this.#sources = sources
     this.#numbering = numbering
     this.#checksLast = checksLast
   }
 
-  /** The keys in `attempts/` and `taken/` that belong to an item. Other jobs have none. */
-  companionsOf(key: Key): [] | [attempts: Key, taken: Key] {
-    const number = this.keys.numberOf(key)
-    return number === undefined ? [] : [this.keys.attempts + number, this.keys.taken + number]
+  companionsOf(key: Key): Companions {
+    return companionsOf(this.keys, key)
   }
 
-  /** The job's companions must have been fetched. */
+  /** The job's companions must have been fetched. Details in a key of their own never change. */
   stateOf(key: Key): JobState {
-    const [attempts] = this.companionsOf(key)
-    return this.keys.stateOf(key, attempts === undefined ? undefined : this.draft.get(attempts)?.value)
+    const [state, taken] = this.companionsOf(key)
+    return this.keys.stateOf(key, (taken === undefined ? this.draft.peek(state) : this.draft.get(state))?.value)
+  }
+
+  /** Adds to a job's details, if the cluster can store them. */
+  withDetails(state: JobState, details: JobDetails): JobState {
+    return this.#sources.storesDetails() ? { ...state, details: { ...state.details, ...details } } : state
+  }
+
+  withError(state: JobState, error: string | undefined): JobState {
+    return error === undefined ? state : this.withDetails(state, { lastError: cutError(error), failedAt: this.wallMs })
+  }
+
+  /** Gives a new queue its counter, by which the catalog recognises it. */
+  async create(): Promise<void> {
+    const { draft, keys } = this
+    await draft.fetch([keys.last])
+    if (draft.peek(keys.last) !== undefined) return
+    await this.#sources.enter()
+    draft.get(keys.last)
+    draft.put(keys.last, '0')
   }
 
   /** Returns the job's id, which is generated if it has none. */
@@ -65,21 +93,23 @@ export class JobTable {
     const id = state.id ?? this.#nonce()
     const unique = `${padded(this.wallMs)}-${padded(this.#scheduled++)}-${this.#nonce()}`
     this.dueMs = Math.min(this.dueMs, Math.ceil(this.wallMs + delayMs))
-    this.#store(this.keys.scheduledKey(this.wallMs + delayMs, unique, { ...state, id }), value, id)
+    this.#store(this.keys.scheduledKey(this.wallMs + delayMs, unique, { ...state, id }), value, { ...state, id })
     return id
   }
 
   /** Makes a fetched item a dead letter. */
-  bury(key: Key): void {
+  bury(key: Key, error: string | undefined): void {
     const { value } = present(this.draft.get(key), 'the value of an item')
-    const state = this.remove(key)
-    this.#store(this.keys.deadKey(`${this.keys.numberOf(key)}-${this.#nonce()}`, state), value, state.id)
+    const state = this.withError(this.remove(key), error)
+    this.#store(this.keys.deadKey(`${this.keys.numberOf(key)}-${this.#nonce()}`, state), value, state)
   }
 
   /** The job's companions must have been fetched. */
   remove(key: Key): JobState {
     const state = this.stateOf(key)
-    for (const each of [key, ...this.companionsOf(key), this.keys.indexKey(key, state.id)])
+    const companions = this.companionsOf(key)
+    const stored = companions.length === 1 && state.details === undefined ? [] : companions
+    for (const each of [key, ...stored, this.keys.indexKey(key, state.id)])
       if (each !== undefined) this.draft.delete(each)
     return state
   }
@@ -100,22 +130,10 @@ export class JobTable {
     return undefined
   }
 
-  /** The public form of a job. Control characters would take six bytes each in JSON, so they select base64. */
-  describe(key: Key, value: Uint8Array, { id, attempts }: JobState): object {
-    const text = utf8Decode(value)
-    const isText = text !== undefined && !/[^\t\n\r -\uffff]/.test(text)
-    this.draft.addOutput(key.length + value.length)
-    return {
-      id: this.keys.publicId(key, id),
-      value: isText ? text : Buffer.from(value.buffer, value.byteOffset, value.length).toString('base64'),
-      encoding: isText ? 'utf8' : 'base64',
-      attempts,
-    }
-  }
-
   async #append(value: Uint8Array, state: JobState): Promise<string> {
     const { draft, keys } = this
     await draft.fetch([keys.last])
+    if (draft.peek(keys.last) === undefined) await this.#sources.enter()
     let number = safeCounter(numberIn(draft.get(keys.last)?.value), this.#numbering.highest, this.wallMs) + 1
     if (this.#checksLast) number = Math.max(number, (await this.#highestFrom(number)) + 1)
     this.#checksLast = false
@@ -124,8 +142,8 @@ export class JobTable {
     const key = keys.items + padded(number)
     const id = state.id ?? `${number}-${this.#nonce()}`
     draft.put(keys.last, String(number))
-    draft.put(keys.attempts + padded(number), encodeJobState({ id, attempts: state.attempts, sinceMs: state.sinceMs }))
-    this.#store(key, value, id)
+    draft.put(keys.attempts + padded(number), encodeJobState({ ...state, id, isDelivered: false }))
+    this.#store(key, value, { id })
     this.appended.push(key)
     return id
   }
@@ -142,18 +160,23 @@ export class JobTable {
     return 0
   }
 
-  #store(key: Key, value: Uint8Array, id: string | undefined): void {
+  #store(key: Key, value: Uint8Array, { id, details }: Pick<JobState, 'id' | 'details'>): void {
     const index = this.keys.indexKey(key, id)
     this.draft.put(key, value)
+    if (details !== undefined) this.draft.put(this.keys.detailsKey(key), encodeDetails(details))
     if (index !== undefined) this.draft.put(index, key.slice(this.keys.base.length))
   }
 
   #nonce(): string {
-    return this.#random.below(2 ** 32).toString(36) + this.#random.below(2 ** 32).toString(36)
+    const { random } = this.#sources
+    return random.below(2 ** 32).toString(36) + random.below(2 ** 32).toString(36)
   }
 }
 
-/** The end of the range below a prefix that ends with a slash. */
-export function endOf(prefix: Key): Key {
-  return `${prefix.slice(0, -1)}0`
+/** An item has keys in `attempts/` and `taken/`. Any other job may have one in `details/`. */
+type Companions = [details: Key] | [attempts: Key, taken: Key]
+
+export function companionsOf(keys: QueueLayout, key: Key): Companions {
+  const number = keys.numberOf(key)
+  return number === undefined ? [keys.detailsKey(key)] : [keys.attempts + number, keys.taken + number]
 }

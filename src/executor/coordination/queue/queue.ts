@@ -1,24 +1,36 @@
-/** The rules of a queue: pushes, deliveries and their receipts. */
+/** The rules of a queue: pushes, deliveries and their receipts, and the pause. */
 import type { Key } from '../../../../shard-map/index.ts'
 import { AssertionFailure, fnv1a, LIMITS, present, utf8Encode } from '../../../base/index.ts'
 import {
+  type Arguments,
   backoffMs,
   decodeLock,
   decodeReceipt,
   encodeJobState,
   encodeLock,
+  type JobState,
   type Operation,
   type QueueLayout,
 } from '../../../protocol/coordination/index.ts'
 import type { ExecutorContext } from '../../group.ts'
 import type { Draft } from '../draft.ts'
 import type { Completion, Evaluation, Poll, Resource, StoredGrant } from '../resource.ts'
-import { listDeadLetters, purge, retryDeadLetters } from './bulk.ts'
+import { purge, retryDeadLetters } from './bulk.ts'
 import { type Hints, JobFinder } from './job-finder.ts'
-import { endOf, JobTable, type Numbering } from './job-table.ts'
+import { JobTable, type Numbering, type TableSources } from './job-table.ts'
+import { describeJob, LEASE_EXPIRED } from './public-form.ts'
+import { endOf } from './ranges.ts'
+import { type ScheduleHints, Schedules } from './schedules.ts'
 
-type Sources = Pick<ExecutorContext, 'clock' | 'random'>
+type Sources = Pick<ExecutorContext, 'clock'> & TableSources
+type WithReceipt = Extract<Operation, { readonly receipt: string }>
 type Take = Poll & { readonly name: 'queues/take' }
+
+/** Kept between rounds. */
+interface PauseHint {
+  /** If false, a round assumes that the queue is not paused, and its commit validates that. */
+  mayBePaused: boolean
+}
 
 export class QueueResource implements Resource {
   readonly range: Resource['range']
@@ -27,6 +39,8 @@ export class QueueResource implements Resource {
   readonly #sources: Sources
   readonly #hints: Hints
   readonly #numbering: Numbering = { highest: 0 }
+  readonly #scheduleHints: ScheduleHints = { dueMs: 0, readMs: 0 }
+  readonly #pause: PauseHint = { mayBePaused: true }
 
   constructor(keys: QueueLayout, sources: Sources) {
     this.range = { start: keys.base, end: endOf(keys.base) }
@@ -36,7 +50,8 @@ export class QueueResource implements Resource {
   }
 
   get isDue(): boolean {
-    return this.#sources.clock.wallMs() >= this.#hints.dueMs
+    const dueMs = Math.min(this.#hints.dueMs, this.#scheduleHints.dueMs)
+    return !this.#pause.mayBePaused && this.#sources.clock.wallMs() >= dueMs
   }
 
   invalidate(): void {
@@ -44,18 +59,24 @@ export class QueueResource implements Resource {
   }
 
   begin(draft: Draft, followsConflict: boolean): Evaluation {
-    const { clock, random } = this.#sources
-    const jobs = new JobTable(draft, this.#keys, Math.floor(clock.wallMs()), random, this.#numbering, followsConflict)
-    return new QueueEvaluation(jobs, new JobFinder(jobs, this.#hints, clock), followsConflict)
+    const { clock } = this.#sources
+    const wallMs = Math.floor(clock.wallMs())
+    const jobs = new JobTable(draft, this.#keys, wallMs, this.#sources, this.#numbering, followsConflict)
+    const finder = new JobFinder(jobs, this.#hints, clock)
+    return new QueueEvaluation(jobs, finder, new Schedules(jobs, this.#scheduleHints), this.#pause, followsConflict)
   }
 }
 
 class QueueEvaluation implements Evaluation {
   readonly #jobs: JobTable
   readonly #finder: JobFinder
+  readonly #schedules: Schedules
+  readonly #pause: PauseHint
   readonly #followsConflict: boolean
 
-  constructor(jobs: JobTable, finder: JobFinder, followsConflict: boolean) {
+  constructor(jobs: JobTable, finder: JobFinder, schedules: Schedules, pause: PauseHint, followsConflict: boolean) {
+    this.#schedules = schedules
+    this.#pause = pause
     this.#jobs = jobs
     this.#finder = finder
     this.#followsConflict = followsConflict
@@ -82,12 +103,15 @@ class QueueEvaluation implements Evaluation {
       case 'queues/push': {
         const { id, value, delay } = operation
         if (id !== undefined && (await jobs.locate(id, true)) !== undefined) return { id, added: false }
+        if (delay) await jobs.create()
         const state = { id, attempts: 0, sinceMs: jobs.wallMs }
         return { id: await jobs.add(Buffer.from(value, 'base64'), state, delay), added: true }
       }
       case 'queues/done':
       case 'queues/renew':
       case 'queues/give-back':
+      case 'queues/fail':
+      case 'queues/keep-defaults':
         return { ok: await this.#applyReceipt(operation) }
       case 'queues/cancel': {
         const key = await jobs.locate(operation.id)
@@ -98,8 +122,13 @@ class QueueEvaluation implements Evaluation {
         return await purge(jobs, operation)
       case 'queues/retry':
         return await retryDeadLetters(jobs, operation)
-      case 'queues/dead-letters':
-        return await listDeadLetters(jobs, operation)
+      case 'queues/pause':
+      case 'queues/resume':
+        return { changed: await this.#setPaused(operation.name === 'queues/pause') }
+      case 'queues/schedule':
+        return await this.#schedules.put(operation)
+      case 'queues/unschedule':
+        return { ok: await this.#schedules.delete(operation.schedule) }
       default:
         throw new AssertionFailure(`a round cannot apply ${operation.name}`)
     }
@@ -119,8 +148,17 @@ class QueueEvaluation implements Evaluation {
     }
   }
 
-  has(count: number, demand: number, isExact: boolean): Promise<boolean> {
-    return this.#finder.has(count, demand, isExact)
+  /** Only the last `ttl` of a wait counts, because a restore during a long one can bring back old timers. */
+  noteWait({ ttl, busy = 0 }: Take, waitedMs: number): void {
+    const schedules = this.#schedules
+    const presentMs = waitedMs < 1000 * ttl ? waitedMs + busy : 1000 * ttl
+    schedules.attendedSinceMs = Math.min(schedules.attendedSinceMs, this.#jobs.wallMs - Math.ceil(presentMs))
+  }
+
+  async has(count: number, demand: number, isExact: boolean): Promise<boolean> {
+    if (await this.#isPaused()) return false
+    if (this.#schedules.mayBeDue) await this.#schedules.release()
+    return await this.#finder.has(count, demand, isExact)
   }
 
   grant(poll: Take): Completion | undefined {
@@ -132,8 +170,10 @@ class QueueEvaluation implements Evaluation {
       if (key === undefined) break
       const [attempts, taken] = jobs.companionsOf(key) as [Key, Key]
       jobs.draft.get(taken)
-      if (jobs.stateOf(key).attempts >= maxAttempts) jobs.bury(key)
-      else deliveries.push(this.#deliver(poll, key, attempts, taken))
+      const state = jobs.stateOf(key)
+      const error = state.isDelivered ? LEASE_EXPIRED : undefined
+      if (state.attempts >= maxAttempts) jobs.bury(key, error)
+      else deliveries.push(this.#deliver(poll, key, jobs.withError(state, error), attempts, taken))
     }
     if (deliveries.length === 0) return undefined
     return (revisions) => {
@@ -148,20 +188,47 @@ class QueueEvaluation implements Evaluation {
 
   end(isCommitted: boolean): void {
     this.#finder.end(isCommitted)
+    this.#schedules.end(isCommitted)
+  }
+
+  async #isPaused(): Promise<boolean> {
+    const { draft, keys } = this.#jobs
+    const pause = this.#pause
+    if (!pause.mayBePaused && !this.#followsConflict) return !draft.expect(keys.paused, 0)
+    await draft.fetch([keys.paused])
+    pause.mayBePaused = draft.get(keys.paused) !== undefined
+    return pause.mayBePaused
+  }
+
+  /** Returns whether that changes the queue. */
+  async #setPaused(isPaused: boolean): Promise<boolean> {
+    const jobs = this.#jobs
+    const { draft, keys } = jobs
+    this.#pause.mayBePaused = true
+    if ((await this.#isPaused()) === isPaused) return false
+    if (isPaused) {
+      await jobs.create()
+      draft.put(keys.paused, String(jobs.wallMs))
+      this.#pause.mayBePaused = true
+    } else {
+      draft.delete(keys.paused)
+      // This precedes the waiters, so the times of the pause give one job, however long those have waited.
+      await this.#schedules.release()
+    }
+    return true
   }
 
   /** The attempt is counted before the work starts, so that a job that crashes its workers becomes a dead letter. */
-  #deliver(poll: Take, key: Key, attemptsKey: Key, takenKey: Key): Completion {
+  #deliver(poll: Take, key: Key, before: JobState, attemptsKey: Key, takenKey: Key): Completion {
     const { draft, keys } = this.#jobs
     const { holder, grant: id, ttl } = poll
     const item = present(draft.get(key), 'an available item')
-    const before = this.#jobs.stateOf(key)
-    const state = { ...before, attempts: before.attempts + 1 }
+    const state = { ...before, attempts: before.attempts + 1, isDelivered: true }
     const backoff =
       state.attempts === poll.maxAttempts ? undefined : backoffMs(state.attempts, poll.backoff, poll.maxBackoff)
     draft.put(attemptsKey, encodeJobState(state))
     draft.put(takenKey, utf8Encode(encodeLock({ holder, id, ttl, backoff })), ttl)
-    const job = this.#jobs.describe(key, item.value, state)
+    const job = describeJob(draft, keys, key, item.value, state)
     return (revisions) => {
       const revision = revisions.get(key) ?? item.revision
       const token = revisions.get(takenKey)
@@ -176,7 +243,7 @@ class QueueEvaluation implements Evaluation {
     await draft.fetch([keys.attempts + number])
     const state = this.#jobs.stateOf(keys.items + number)
     if (state.attempts > 0)
-      draft.put(keys.attempts + number, encodeJobState({ ...state, attempts: state.attempts - 1 }))
+      draft.put(keys.attempts + number, encodeJobState({ ...state, attempts: state.attempts - 1, isDelivered: false }))
     this.#unlock(number)
   }
 
@@ -188,7 +255,7 @@ class QueueEvaluation implements Evaluation {
   }
 
   /** A receipt is valid while both the lock and the item have its revisions. */
-  async #applyReceipt(operation: Operation<'queues/done' | 'queues/renew' | 'queues/give-back'>): Promise<boolean> {
+  async #applyReceipt(operation: WithReceipt): Promise<boolean> {
     const jobs = this.#jobs
     const { draft, keys } = jobs
     const receipt = decodeReceipt(operation.receipt)
@@ -206,19 +273,29 @@ class QueueEvaluation implements Evaluation {
     }
     if (operation.name === 'queues/done') jobs.remove(key)
     else if (operation.name === 'queues/renew') draft.touch(keys.taken + number, operation.ttl ?? lock.ttl)
+    else if (operation.name === 'queues/keep-defaults')
+      draft.put(
+        keys.attempts + number,
+        encodeJobState(jobs.withDetails(jobs.stateOf(key), { defaults: operation.defaults })),
+      )
+    else if (operation.name === 'queues/fail') await this.#giveBack(key, { error: operation.error })
     else await this.#giveBack(key, operation, lock.backoff)
     return true
   }
 
   /** `backoff` is undefined on the last attempt. */
-  async #giveBack(key: Key, { delay, reason }: Operation<'queues/give-back'>, backoff?: number): Promise<void> {
+  async #giveBack(
+    key: Key,
+    { delay, reason, error }: Partial<Arguments['queues/give-back']>,
+    backoff?: number,
+  ): Promise<void> {
     const jobs = this.#jobs
     await jobs.draft.fetch([key])
     const { value } = present(jobs.draft.get(key), 'the item of a valid receipt')
     const isCounted = reason !== 'throttled'
-    if (isCounted && backoff === undefined) return jobs.bury(key)
-    const { id, attempts } = jobs.remove(key)
-    const state = { id, attempts: isCounted ? attempts : Math.max(0, attempts - 1), sinceMs: jobs.wallMs }
+    if (isCounted && backoff === undefined) return jobs.bury(key, error)
+    const { id, attempts, details } = jobs.withError(jobs.remove(key), error)
+    const state = { id, details, attempts: isCounted ? attempts : Math.max(0, attempts - 1), sinceMs: jobs.wallMs }
     await jobs.add(value, state, delay ?? backoff)
   }
 }

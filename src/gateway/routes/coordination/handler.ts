@@ -5,6 +5,8 @@ import { LIMITS, sleep } from '../../../base/index.ts'
 import {
   type Arguments,
   abandonOf,
+  cutError,
+  hasValue,
   isQuery,
   isWaiting,
   longPoll,
@@ -24,6 +26,7 @@ import { rejectConditions } from '../kv/conditions.ts'
 import { idempotencyKeyOf } from '../kv/idempotency.ts'
 
 const ARGUMENT_BYTES_MAX = 64 * 1024
+const LONG_TEXTS: readonly OperationName[] = ['queues/give-back', 'queues/fail', 'queues/keep-defaults']
 /** Waiting requests have no admission slot, and must leave room in the router for the others. */
 const WAITS_MAX = (5 / 8) * LIMITS.inflightRequestsMax
 
@@ -33,7 +36,8 @@ export async function runOperation(exchange: Exchange, name: OperationName, know
   const idempotencyKey = isQuery(name) ? undefined : idempotencyKeyOf(exchange)
   if (idempotencyKey !== undefined && isWaiting(name))
     throw invalidArgument(`/${name} must not have an Idempotency-Key`, 'Use `request` and `sequence` to repeat it.')
-  const bytesMax = ARGUMENT_BYTES_MAX + (name === 'queues/push' ? JSON_BYTES_PER_BYTE * limits.valueBytesMax : 0)
+  const hasText = hasValue(name) || LONG_TEXTS.includes(name)
+  const bytesMax = ARGUMENT_BYTES_MAX + (hasText ? JSON_BYTES_PER_BYTE * limits.valueBytesMax : 0)
   const body = exchange.takeBody(bytesMax) ?? (await exchange.readBody(bytesMax, 'VALUE_TOO_LARGE'))
   const fields = bodyFields(exchange.requestHeaders, body, known)
   const target = targetOf(exchange, name, fields)
@@ -48,6 +52,7 @@ export async function runOperation(exchange: Exchange, name: OperationName, know
         values,
         exchange.callOptions({
           idempotencyKey,
+          prefixes: name === 'queues/list' ? exchange.grant?.prefixes : undefined,
           trace: exchange.span?.context,
           witness: exchange,
           signal: exchange.interruption,
@@ -62,11 +67,12 @@ function targetOf({ grant }: Exchange, name: OperationName, fields: Fields): Key
     grant?.requireKey(key)
     return key
   }
-  const queue = boundField(fields, 'queue')
+  const isList = name === 'queues/list'
+  const queue = isList ? (boundField(fields, 'prefix') ?? '') : boundField(fields, 'queue')
   if (queue === undefined) throw fields.wrongType('queue', 'a string')
   if (queue.length > LIMITS.queueNameBytesMax)
     throw rejection('KEY_TOO_LARGE', `the name of a queue must have at most ${LIMITS.queueNameBytesMax} bytes`)
-  grant?.requireRange(`${queue}/`, `${queue}0`)
+  if (!isList) grant?.requireRange(`${queue}/`, `${queue}0`)
   return queue
 }
 
@@ -74,12 +80,13 @@ function targetOf({ grant }: Exchange, name: OperationName, fields: Fields): Key
 function argumentsOf(name: OperationName, fields: Fields, valueBytesMax: number): object {
   const values: Record<string, unknown> = {}
   for (const field in OPERATION_FIELDS[name]) values[field] = fields.all[field]
-  if (name === 'queues/push') {
+  if (hasValue(name)) {
     const value = valueBytes(fields, valueBytesMax)
     values.value = Buffer.from(value.buffer, value.byteOffset, value.length).toString('base64')
   }
   const problem = invalidField(name, values)
   if (problem !== undefined) throw invalidArgument(problem)
+  if (typeof values.error === 'string') values.error = cutError(values.error)
   if (values.request === undefined && (values.sequence ?? values.waited) !== undefined)
     throw invalidArgument('sequence and waited must be combined with request')
   return values

@@ -100,3 +100,20 @@ test('a lost response does not repeat a completed job', async (t) => {
     assert.equal(attempts, problem === undefined ? 2 : 3)
   }
 })
+
+test('a restore brings back the errors, the pause, the schedules and the list', async (t) => {
+  const { store, flotilla } = await startLog(t)
+  const queue = new Queue(store.client, 'mails')
+  for (const value of ['dead', 'delayed']) await queue.push(value)
+  await (await queue.take({ ttl: 30 }))?.fail('550')
+  await (await queue.take({ ttl: 30 }))?.giveBack({ delay: 600_000, error: '451' })
+  await queue.schedule('yearly', { cron: '0 0 1 1 *' }, 'report')
+  await queue.pause()
+  const state = async () => [await Array.fromAsync(Queue.list(store.client)), await Array.fromAsync(queue.jobs()), await queue.schedules()]
+  const before = await state()
+  assert.partialDeepStrictEqual(before, [[{ paused: true }], [{ lastError: '451' }, { lastError: '550' }], [{ name: 'yearly' }]])
+  const { takenAt } = await flotilla('backup')
+  for (const prefix of ['mails/', 'flotilla/queues/']) await store.client.deleteRange({ prefix })
+  await flotilla('restore', '--at', takenAt)
+  assert.deepEqual(await state(), before)
+})

@@ -34,18 +34,47 @@ test('an unknown name is reported, but an empty queue is not', async (t) => {
   const { base } = await startStore(t)
   await using db = await connect(base)
   const cli = (...words: string[]) => run(['queue', ...words, '-e', base])
-  await db.put('ls/other', 'not a job')
-  for (const words of [['ls'], ['dead', 'ls'], ['retry', 'ls'], ['purge', 'ls', '-y']]) {
+  await db.put('typo/other', 'not a job')
+  for (const words of [['typo'], ['dead', 'typo'], ['retry', 'typo'], ['purge', 'typo', '-y']]) {
     const { exitCode, stdout } = await cli(...words, '-o', 'table')
-    assert.deepEqual([exitCode, stdout], [0, 'no queue has the name ls\n'])
+    assert.deepEqual([exitCode, stdout], [0, 'no queue has the name typo\n'])
   }
-  const piped = await cli('ls')
+  const piped = await cli('typo')
   assert.deepEqual(JSON.parse(piped.stdout), { waiting: 0, active: 0, delayed: 0, dead: 0, oldestAge: null })
-  assert.deepEqual([piped.exitCode, piped.stderr], [0, 'warning: no queue has the name ls\n'])
+  assert.deepEqual([piped.exitCode, piped.stderr], [0, 'warning: no queue has the name typo\n'])
 
   await new Queue(db, 'geleert ü').push('text')
   await cli('purge', 'geleert ü', '--state', 'all', '-y')
-  assert.match((await cli('geleert ü', '-o', 'table')).stdout, /^0 +0 +0 +0 +-$/m)
+  assert.match((await cli('geleert ü', '-o', 'table')).stdout, /^0 +0 +0 +0 +- +no$/m)
   await new Queue(db, 'later').push('text', { delay: 600_000 })
   assert.equal((await cli('retry', 'later', '-o', 'table')).stdout, 'retried 0 jobs\n')
+})
+
+test('an operator finds a queue, reads why its job failed, pauses it and schedules it', async (t) => {
+  const { base } = await startStore(t)
+  await using db = await connect(base)
+  const queue = new Queue(db, 'mails')
+  const cli = (...words: string[]) => run(['queue', ...words, '-e', base])
+  const json = async (...words: string[]) => JSON.parse((await cli(...words)).stdout)
+  for (const id of ['bad', 'good']) await queue.push('text', { id })
+  await (await queue.take({ ttl: 600 }))?.fail('550\x1b[2J no such mailbox')
+  const dead = { id: 'bad', state: 'dead', lastError: '550\x1b[2J no such mailbox' }
+  assert.partialDeepStrictEqual(await json('jobs', 'mails'), { jobs: [{ id: 'good', state: 'waiting' }, dead] })
+  const table = (await cli('dead', 'mails', '-o', 'table')).stdout
+  assert.deepEqual([table.includes('no such mailbox'), table.includes('\x1b'), table.includes('good')], [true, false, false])
+
+  assert.deepEqual(await json('pause', 'mails'), { changed: true })
+  assert.partialDeepStrictEqual(await json('ls'), { queues: [{ queue: 'mails', waiting: 1, dead: 1, paused: true }] })
+  assert.deepEqual(await json('ls', '--prefix', 'x'), { queues: [] })
+  assert.deepEqual(await json('resume', 'mails'), { changed: true })
+  assert.deepEqual(await json('remove', 'mails', '--id', 'good'), { deleted: 1 })
+
+  const times = ['--cron', '0 2 * * *', '--time-zone', 'Asia/Tokyo']
+  const { nextAt } = await json('schedule', 'mails', 'nightly', 'digest', ...times)
+  assert.equal(new Date(nextAt).getUTCHours(), 17)
+  assert.partialDeepStrictEqual(await json('schedules', 'mails'), { schedules: [{ schedule: 'nightly', nextAt, value: 'digest' }] })
+  assert.deepEqual(await json('unschedule', 'mails', 'nightly'), { deleted: 1 })
+  for (const words of [['pause', 'mials'], ['remove', 'mails', '--id', 'good'], ['unschedule', 'mails', 'nightly']])
+    assert.equal((await cli(...words)).exitCode, 3, words.join(' '))
+  assert.match((await cli('schedule', 'mails', 'nightly', 'digest', '--cron', '0 25 * * *')).stderr, /cron must be/)
 })

@@ -1,0 +1,146 @@
+/**
+ * Lists the queues of a cluster. A queue is only a key prefix, so finding them all would read every key. Leaders therefore
+ * keep an *entry* for each queue: the key `flotilla/queues/<name>/`, whose value is the time at which it was written.
+ *
+ * Life cycle of an entry:
+ * 1. The round that gives a queue its counter writes the entry first.
+ * 2. A queue that came into being otherwise, as by a restore of its prefix or under an earlier release, gets its entry at
+ *    its next operation.
+ * 3. A list deletes an old entry whose queue has no keys. It is conditional, so it cannot undo a later step 1.
+ *
+ * Entries are hints. A list confirms each, and no operation fails because its entry cannot be written.
+ */
+import type { Key } from '../../../../shard-map/index.ts'
+import { bytesToLatin1, LIMITS, latin1ToBytes, prefixEnd } from '../../../base/index.ts'
+import {
+  type Arguments,
+  type ListedQueue,
+  numberIn,
+  QUEUE_CATALOG,
+  QueueLayout,
+  type Results,
+} from '../../../protocol/coordination/index.ts'
+import { asFlotillaError } from '../../machine-host.ts'
+import { Draft } from '../draft.ts'
+import type { InstanceContext } from '../instance.ts'
+import { encodeValue } from './public-form.ts'
+import { below, decodeKey, encodeKey } from './ranges.ts'
+
+/** Bounds the delay of a queue's first push while the shard of the entries is unavailable. */
+const CALL = { timeoutMs: 1_000 }
+/** The entry of a queue in use is checked this often, and an entry is not deleted before this age. */
+const PERIOD_MS = 60_000
+const CHECKED_MAX = 10_000
+
+type Context = Pick<InstanceContext, 'router' | 'clock' | 'onFatal'>
+
+export class Catalog {
+  readonly #context: Context
+  /** The routing keys of the queues that were checked in this period. */
+  readonly #checked = new Set<Key>()
+  #periodEndMs = 0
+
+  constructor(context: Context) {
+    this.#context = context
+  }
+
+  async enter(keys: QueueLayout, kind: 'none' | 'absent' = 'none'): Promise<void> {
+    const { router, clock } = this.#context
+    const time = latin1ToBytes(String(Math.floor(clock.wallMs())))
+    await router.put(QUEUE_CATALOG + keys.base, time, { kind }, CALL).catch(asFlotillaError)
+  }
+
+  /** Adds a missing entry in the background. */
+  noteUse(routingKey: Key, layout: () => QueueLayout): void {
+    const { router, clock, onFatal } = this.#context
+    if (clock.nowMs() >= this.#periodEndMs || this.#checked.size >= CHECKED_MAX) {
+      this.#checked.clear()
+      this.#periodEndMs = clock.nowMs() + PERIOD_MS
+    }
+    if (this.#checked.has(routingKey)) return
+    this.#checked.add(routingKey)
+    const [draft, keys] = [new Draft(router, CALL), layout()]
+    const check = async (): Promise<void> => {
+      if (await exists(draft, keys)) await this.#repair(keys)
+    }
+    check().catch(asFlotillaError).catch(onFatal)
+  }
+
+  async describe(draft: Draft, keys: QueueLayout): Promise<Results['queues/describe']> {
+    await draft.fetch([keys.last, keys.paused])
+    if (!(await exists(draft, keys))) return { exists: false, paused: false }
+    await this.#repair(keys).catch(asFlotillaError)
+    return { exists: true, paused: draft.peek(keys.paused) !== undefined }
+  }
+
+  /** Lists the queues whose keys all start with `prefix`, and with one of `permitted` unless that is empty. */
+  async list(
+    draft: Draft,
+    prefix: Key,
+    permitted: readonly Key[],
+    { cursor, limit = LIMITS.scanPageItemsDefault }: Arguments['queues/list'],
+  ): Promise<Results['queues/list']> {
+    const queues: ListedQueue[] = []
+    let position = cursor === undefined ? QUEUE_CATALOG : decodeKey(QUEUE_CATALOG, cursor)
+    let left = limit
+    for (const common of commonPrefixes(prefix, permitted)) {
+      const first = QUEUE_CATALOG + common
+      const start = first > position ? first : position
+      const end = bytesToLatin1(prefixEnd(latin1ToBytes(first)) as Uint8Array)
+      if (start >= end) continue
+      if (left === 0) return { queues, next: encodeKey(QUEUE_CATALOG, start) }
+      const page = await draft.scan(start, end, left)
+      queues.push(...(await this.#confirm(draft, page.items)))
+      if (page.next !== undefined) return { queues, next: encodeKey(QUEUE_CATALOG, page.next) }
+      left -= page.items.length
+      position = end
+    }
+    return { queues, next: null }
+  }
+
+  async #confirm(draft: Draft, items: Awaited<ReturnType<Draft['scan']>>['items']): Promise<ListedQueue[]> {
+    const { router, clock } = this.#context
+    const entries = items
+      .map((item) => ({ ...item, name: item.key.slice(QUEUE_CATALOG.length, -1) }))
+      .filter(({ key, name }) => key === `${QUEUE_CATALOG}${name}/` && name.length <= LIMITS.queueNameBytesMax)
+      .map((entry) => ({ ...entry, keys: new QueueLayout(entry.name) }))
+    await draft.fetch(entries.flatMap(({ keys }) => [keys.last, keys.paused]))
+    const confirmed = entries.map(async ({ key, value, revision, name, keys }): Promise<ListedQueue[]> => {
+      if (await exists(draft, keys)) {
+        const { value: queue, encoding: keyEncoding } = encodeValue(latin1ToBytes(name))
+        return [{ queue, keyEncoding, paused: draft.peek(keys.paused) !== undefined }]
+      }
+      if (clock.wallMs() - numberIn(value) > PERIOD_MS)
+        await router.delete(key, { kind: 'revision', revision }, CALL).catch(asFlotillaError)
+      return []
+    })
+    return (await Promise.all(confirmed)).flat()
+  }
+
+  async #repair(keys: QueueLayout): Promise<void> {
+    const entry = await this.#context.router.get(QUEUE_CATALOG + keys.base, { ...CALL, consistency: 'linearizable' })
+    if (entry.found === undefined) await this.enter(keys, 'absent')
+  }
+}
+
+/** A drained queue keeps its counter. One that only transactions or an earlier release have filled may lack it. */
+async function exists(draft: Draft, keys: QueueLayout): Promise<boolean> {
+  await draft.fetch([keys.last])
+  const counter = draft.peek(keys.last)?.value
+  if (counter !== undefined && /^\d{1,16}$/.test(bytesToLatin1(counter.subarray(0, 17)))) return true
+  for (const prefix of [keys.scheduled, keys.items, keys.dead]) {
+    const [first] = (await draft.list(...below(prefix), 1)).items
+    if (first !== undefined && /^\d{16}(\D|$)/.test(first.key.slice(prefix.length))) return true
+  }
+  return false
+}
+
+/** Ascending. A longer prefix than that of any queue is omitted. */
+function commonPrefixes(prefix: Key, permitted: readonly Key[]): Key[] {
+  if (permitted.length === 0) return [prefix]
+  return permitted
+    .filter((each) => each.startsWith(prefix) || prefix.startsWith(each))
+    .map((each) => (each.length > prefix.length ? each : prefix))
+    .filter((each) => each.length <= LIMITS.queueNameBytesMax + 1)
+    .sort()
+}

@@ -1,0 +1,80 @@
+/** Every attempt of a typed job sees the same generated defaults. */
+import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
+import { test } from 'node:test'
+import { z } from 'zod'
+import { type JsonQueue, Queue } from '../../../src/recipes/index.ts'
+import { TestCluster } from '../../support/cluster/test-cluster.ts'
+import { countRequests } from '../count-requests.ts'
+
+const CLUSTER = { stores: 1 }
+const key = z.string().default(randomUUID)
+const take = async <Value>(queue: JsonQueue<Value, never>) =>
+  (await queue.take({ ttl: 30, wait: 5_000 })) ?? assert.fail('the queue is empty')
+
+/** Returns the values of a delivery, a redelivery, the dead letter in both lists, and its retry. */
+async function valuesOfOneJob<Value>(queue: JsonQueue<Value, never>): Promise<unknown[]> {
+  const first = await take(queue)
+  await first.giveBack({ delay: 1_000 })
+  const second = await take(queue)
+  await second.fail()
+  const listed = [...(await Array.fromAsync(queue.jobs())), ...(await Array.fromAsync(queue.deadLetters()))]
+  await queue.retry(first.id)
+  const last = await take(queue)
+  await last.done()
+  return [first, second, ...listed, last].map(({ value }) => value)
+}
+
+test('nested, timed and transformed defaults stay the same, and the stored value does not change', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const schema = z
+      .strictObject({
+        key,
+        at: z.coerce.date().default(() => new Date()),
+        cents: z.number().transform((euros) => 100 * euros),
+        lines: z.array(z.object({ key })),
+      })
+      .transform((order) => ({ ...order, url: `/orders/${order.key}` }))
+    const raw = new Queue(db, 'q')
+    const text = '{"cents": 19.50, "lines": [{}, {"key": "given"}]}'
+    await raw.push(text)
+    await (await take(raw.json(schema))).giveBack()
+    assert.equal(Buffer.from((await Array.fromAsync(raw.jobs()))[0]?.value ?? []).toString(), text)
+    const values = await valuesOfOneJob(raw.json(schema))
+    assert.deepEqual(values, Array(5).fill(values[0]))
+    assert.partialDeepStrictEqual(values[0], { cents: 1_950, lines: [{ key: 'given' }] })
+  }))
+
+test('a default that the schema would reject as input does not unsettle the others', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const queue = new Queue(db, 'q').json(z.object({ key, at: z.date().default(() => new Date()) }))
+    await queue.push({})
+    const values = (await valuesOfOneJob(queue)) as { key: string; at: Date }[]
+    assert.equal(new Set(values.map((value) => value.key)).size, 1)
+    assert(values.every(({ at }) => at instanceof Date))
+  }))
+
+test('a worker that dies has stored the defaults, and an earlier schema still accepts the job', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const raw = new Queue(db, 'q')
+    const queue = raw.json(z.object({ key, padding: z.string().default('x'.repeat(40_000)) }))
+    await db.transact(async (tx) => queue.pushIn(tx, {}))
+    const { value } = await take(queue)
+    await db.deleteRange({ prefix: 'q/taken/' })
+    const earlier = await take(raw.json(z.strictObject({})))
+    assert.deepEqual(earlier.value, {})
+    await earlier.giveBack()
+    assert.deepEqual((await take(queue)).value, value)
+  }))
+
+test('the jobs of a schedule have different defaults, and a job that needs none costs no request', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const queue = new Queue(db, 'q').json(z.object({ key }))
+    await queue.schedule('tick', { cron: '* * * * * *' }, {})
+    assert.notEqual((await take(queue)).value.key, (await take(queue)).value.key)
+    await queue.unschedule('tick')
+    await queue.push({ key: 'given' })
+    const counted = countRequests(db)
+    await take(new Queue(counted.client, 'q').json(z.object({ key })))
+    assert.equal(counted.requests, 1)
+  }))

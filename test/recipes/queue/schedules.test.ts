@@ -1,0 +1,147 @@
+/** Schedules release one job for each time. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { timeAfter } from '../../../src/executor/coordination/queue/cron.ts'
+import { type Item, Queue } from '../../../src/recipes/index.ts'
+import { TestCluster } from '../../support/cluster/test-cluster.ts'
+import { workFor } from './workers.ts'
+
+const CLUSTER = { stores: 1 }
+const EVERY_SECOND = { cron: '* * * * * *' }
+const timesOf = (jobs: readonly Item[]): number[] =>
+  jobs.map(({ scheduledAt = 0 }) => scheduledAt).sort((a, b) => a - b)
+
+function assertEverySecond(times: readonly number[], first: number | null, least: number): void {
+  assert.deepEqual(
+    times,
+    times.map((_, i) => Number(first) + 1_000 * i),
+  )
+  assert(times.length >= least, `${times.length} jobs`)
+}
+
+test('each time gives one job, with several processes, a split and a new leader', () =>
+  TestCluster.with({ stores: 3 }, async (cluster) => {
+    const queue = new Queue(cluster.client, 'q')
+    const { nextAt } = await queue.schedule('tick', EVERY_SECOND, 'v')
+    const start = async (delayMs: number): Promise<Item[]> => {
+      await sleep(delayMs)
+      await queue.schedule('tick', EVERY_SECOND, 'v')
+      return await workFor(queue, 20_000 - delayMs)
+    }
+    const processes = [0, 0, 1_000, 2_500].map(start)
+    await sleep(5_000)
+    await cluster.split(2, 'q/schedules/', 'q/upcoming/')
+    await sleep(2_000)
+    cluster.crash(await cluster.leaderStore(2))
+    assertEverySecond(timesOf((await Promise.all(processes)).flat()), nextAt, 18)
+  }))
+
+test('a busy worker misses no time', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const queue = new Queue(db, 'q')
+    const { nextAt } = await queue.schedule('tick', EVERY_SECOND, 'v')
+    const jobs = await workFor(queue, 50_000, (_, delivery) => delivery === 1 && sleep(45_000))
+    assertEverySecond(timesOf(jobs), nextAt, 49)
+  }))
+
+test('the times without a worker, or during a pause, give one job', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const queue = new Queue(db, 'q')
+    const { nextAt } = await queue.schedule('tick', { cron: '*/10 * * * * *' }, 'old')
+    await sleep(Number(nextAt) - Date.now() + 41_000)
+    // A process that starts after the time must not skip it.
+    assert.deepEqual(await queue.schedule('tick', { cron: '0,10,20,30,40,50 * * * * *' }, 'new'), { nextAt })
+    const [job, ...others] = await workFor(queue, 1_000)
+    assert.deepEqual([job?.scheduledAt, Buffer.from(job?.value ?? []).toString(), others], [nextAt, 'new', []])
+    await queue.pause()
+    const worker = workFor(queue, 42_000)
+    await sleep(40_000)
+    assert.equal((await queue.counts()).waiting, 0)
+    await queue.resume()
+    assert.deepEqual(timesOf(await worker), [Number(nextAt) + 50_000])
+  }))
+
+test('schedules are listed, replaced and deleted, and outlive a purge', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const queue = new Queue(db, 'q')
+    const names = Array.from({ length: 120 }, (_, i) => `å/${100 + i}`)
+    await Promise.all(names.map((name) => queue.schedule(name, EVERY_SECOND, name)))
+    await sleep(2_000)
+    assert.equal(
+      new Set((await workFor(queue, 900, undefined, { concurrency: 120 })).map(({ value }) => String(value))).size,
+      120,
+    )
+    const nightly = { cron: '0 2 * * *', timeZone: 'Europe/Oslo' }
+    const { nextAt } = await queue.schedule('nightly', nightly, 'v')
+    await queue.purge()
+    const listed = await queue.schedules()
+    assert.deepEqual(
+      listed.map(({ name }) => name),
+      [...names, 'nightly'],
+    )
+    assert.deepEqual(listed.at(-1), { name: 'nightly', ...nightly, nextAt, value: new TextEncoder().encode('v') })
+    assert.notDeepEqual(await queue.schedule('nightly', { cron: '0 2 * * *' }, 'v'), { nextAt })
+    for (const name of [...names, 'nightly']) assert.equal(await queue.unschedule(name), true)
+    assert.deepEqual([await queue.unschedule('nightly'), await db.count({ prefix: 'q/' })], [false, 1])
+  }))
+
+test('a timer that a restore has brought back releases nothing', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const queue = new Queue(db, 'q')
+    await queue.schedule('tick', EVERY_SECOND, 'v')
+    const backup = await Array.fromAsync(db.scan({ prefix: 'q/' }))
+    const before = await workFor(queue, 3_000)
+    await db.batch(backup.map(({ key, value }) => ({ op: 'put', key, value, ifAbsent: true })))
+    const times = timesOf([...before, ...(await workFor(queue, 3_000))])
+    assertEverySecond(times, times[0] ?? null, 5)
+    assert.equal(await db.count({ prefix: 'q/upcoming/' }), 1)
+  }))
+
+test('a leader whose clock is behind does not release a time again', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const lastAt = 1_000 * Math.ceil(Date.now() / 1_000) + 5_000
+    await db.json().put('q/schedules/tick', { cron: '*/1 * * * * *', timeZone: 'UTC', nextAt: lastAt + 1_000, lastAt })
+    assert.deepEqual(await new Queue(db, 'q').schedule('tick', EVERY_SECOND, 'v'), { nextAt: lastAt + 1_000 })
+  }))
+
+test('an invalid schedule is refused, and stores nothing', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const queue = new Queue(db, 'q')
+    const crons = ['', 'nightly', '61 * * * *', '0 0 30 2 *', '0 0 0 1 1 * 2090', '2090-01-01T00:00:00']
+    const zones = ['', 'Mars/Olympus', '+01:00', 1]
+    for (const options of [
+      ...crons.map((cron) => ({ cron })),
+      ...zones.map((timeZone) => ({ ...EVERY_SECOND, timeZone })),
+      { ...EVERY_SECOND, tz: 'UTC' },
+      '* * * * *',
+    ])
+      await assert.rejects(
+        queue.schedule('s', options as never, ''),
+        { code: 'INVALID_ARGUMENT' },
+        JSON.stringify(options),
+      )
+    assert.equal(await db.count(), 0)
+  }))
+
+test('a fixed time runs once on each day on which the clocks change, and an interval follows the clock', () => {
+  const runs = (cron: string, timeZone: string, from: string, count: number): string[] => {
+    let ms = Date.parse(`2027-${from}Z`)
+    return Array.from({ length: count }, () => {
+      ms = timeAfter({ cron, timeZone }, ms) ?? assert.fail()
+      return new Date(ms).toISOString().slice(5, 16)
+    })
+  }
+  assert.deepEqual(runs('30 2 * * *', 'Europe/Oslo', '03-27T00:00', 3), ['03-27T01:30', '03-28T01:00', '03-29T00:30'])
+  assert.deepEqual(runs('30 2 * * *', 'Europe/Oslo', '10-30T00:00', 3), ['10-30T00:30', '10-31T00:30', '11-01T01:30'])
+  // A release that is late, in the repeated hour.
+  assert.deepEqual(runs('30 2 * * *', 'Europe/Oslo', '10-31T01:10', 1), ['11-01T01:30'])
+  assert.deepEqual(runs('30 2,14 * * *', 'Europe/Oslo', '10-31T00:00', 2), ['10-31T00:30', '10-31T13:30'])
+  assert.deepEqual(runs('0 * * * *', 'Europe/Oslo', '10-30T23:30', 3), ['10-31T00:00', '10-31T01:00', '10-31T02:00'])
+  assert.deepEqual(runs('0 0 * * *', 'America/Santiago', '09-04T00:00', 3), [
+    '09-04T04:00',
+    '09-05T04:00',
+    '09-06T03:00',
+  ])
+  assert.deepEqual(runs('45 1 * * *', 'Australia/Lord_Howe', '04-03T00:00', 2), ['04-03T14:45', '04-04T15:15'])
+})
