@@ -5,6 +5,7 @@ import { consoleStory } from '../support/gateway/console-story.ts'
 import { collectionSteps } from './console/collection-steps.ts'
 import { editingSteps } from './console/editing-steps.ts'
 import { listingSteps } from './console/listing-steps.ts'
+import { queueSteps } from './console/queue-steps.ts'
 
 const CHROMIUM = findChromium()
 if (CHROMIUM === undefined) console.log(CHROMIUM_ABSENT)
@@ -14,4 +15,5 @@ describe('the console’s Data page', { skip: CHROMIUM === undefined ? CHROMIUM_
   editingSteps(story)
   listingSteps(story)
   collectionSteps(story)
+  queueSteps(story)
 })

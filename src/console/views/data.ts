@@ -23,10 +23,12 @@ import { mayDrop, type Panel } from '../parts/kv/panel.ts'
 import { PrefixBrowser } from '../parts/kv/prefix-browser.ts'
 import { ValuePanel } from '../parts/kv/value-panel.ts'
 import { Pager } from '../parts/pager.ts'
+import { isQueue, QueueView } from '../parts/queue/queue-view.ts'
 import { type Column, table } from '../parts/table.ts'
 
 const KINDS = {
   collection: { label: 'Collection', open: (host: Host): Listing => new CollectionView(host) },
+  queue: { label: 'Queue', open: (host: Host): Listing => new QueueView(host) },
   keys: { label: 'Raw keys', open: (host: Host): Listing => new KeyList(host) },
 } as const
 
@@ -214,7 +216,8 @@ class DataPage implements Page {
         'Data',
         this.#form(),
         this.#changes.toggle(prefix),
-        button(isRecord ? 'New record' : 'New key', () => this.#create(isRecord), { disabled: !open }),
+        kind !== 'queue' &&
+          button(isRecord ? 'New record' : 'New key', () => this.#create(isRecord), { disabled: !open }),
       ),
       browser.render(
         kind === 'keys',
@@ -252,11 +255,12 @@ class DataPage implements Page {
         },
       }),
       h('button', { type: 'submit' }, 'Show'),
-      h(
-        'label.check',
-        h('input', { type: 'checkbox', checked: this.#isReversed, onchange: () => this.#reverse() }),
-        'descending',
-      ),
+      this.#scope.open?.kind !== 'queue' &&
+        h(
+          'label.check',
+          h('input', { type: 'checkbox', checked: this.#isReversed, onchange: () => this.#reverse() }),
+          'descending',
+        ),
     )
   }
 }
@@ -266,8 +270,9 @@ async function kindsOf(client: Client, prefix: string): Promise<Pick<Scope, 'kin
   const name = prefix.slice(0, -1)
   const answers: (boolean | Failure)[] = await Promise.all([
     readDefinition(client, utf8Bytes(name)).then((definition) => definition !== undefined, asFailure),
+    isQueue(client, name).catch(asFailure),
   ])
-  const found = (['collection'] as const).filter((_, i) => answers[i] === true)
+  const found = (['collection', 'queue'] as const).filter((_, i) => answers[i] === true)
   const isKnown = answers.every((answer) => typeof answer === 'boolean' || [400, 403, 413].includes(answer.status))
   return { kinds: [...found, 'keys'], isKnown }
 }
