@@ -56,9 +56,9 @@ test('a text setting stays text, whatever it looks like', () => {
   )
 })
 
-test('labels survive editing, and hide no character', () => {
+test('labels survive editing, and hide no character', async () => {
   const value = fc.oneof(fc.string(), fc.string({ unit: 'binary' }))
-  fc.assert(
+  await fc.assert(
     fc.property(value, value, (zone, host) => {
       const text = labelsText({ zone, host })
       assert.equal(visible(text), text)
