@@ -52,7 +52,7 @@ const CODE_RULES: readonly WordRule[] = [
     word: /\binstanceof (?:Uint8Array|ArrayBuffer|Error|Promise|Date|AbortSignal)\b/,
     why: 'fails for values of another realm; use the tests in src/base/realms.ts',
     within: LIBRARY,
-    except: { 'src/base/realms.ts': 'tries this realm first', 'src/console/': 'a page has one realm' },
+    except: { 'src/base/realms.ts': 'tries this realm first' },
   },
   { word: /\bonly:\s*true/, why: 'the other tests would not run', within: ALL },
   { word: /\b(?:it|test|describe|suite)\.todo\b/, why: 'a test exists or does not', within: ALL },

@@ -18,7 +18,7 @@ import { KeyList } from '../parts/kv/key-list.ts'
 import { boundText, compareKeys, percentBytes, percentText, utf8Bytes } from '../parts/kv/keys.ts'
 import type { Host, Listing } from '../parts/kv/listing.ts'
 import { NewPanel } from '../parts/kv/new-panel.ts'
-import { readDefinition } from '../parts/kv/owner.ts'
+import { fetchDefinition } from '../parts/kv/owner.ts'
 import { mayDrop, type Panel } from '../parts/kv/panel.ts'
 import { PrefixBrowser } from '../parts/kv/prefix-browser.ts'
 import { ValuePanel } from '../parts/kv/value-panel.ts'
@@ -269,7 +269,7 @@ class DataPage implements Page {
 async function kindsOf(client: Client, prefix: string): Promise<Pick<Scope, 'kinds' | 'isKnown'>> {
   const name = prefix.slice(0, -1)
   const answers: (boolean | Failure)[] = await Promise.all([
-    readDefinition(client, utf8Bytes(name)).then((definition) => definition !== undefined, asFailure),
+    fetchDefinition(client, utf8Bytes(name)).then((definition) => definition !== undefined, asFailure),
     isQueue(client, name).catch(asFailure),
   ])
   const found = (['collection', 'queue'] as const).filter((_, i) => answers[i] === true)

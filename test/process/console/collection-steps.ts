@@ -1,6 +1,7 @@
 /** Browser test steps for collections on the Data page. Every write of a record keeps the indexes right. */
 import assert from 'node:assert/strict'
 import { Collection } from '../../../src/recipes/index.ts'
+import { picture } from '../../support/browser.ts'
 import type { Story } from '../../support/gateway/console-story.ts'
 import {
   answering,
@@ -87,6 +88,7 @@ export function collectionSteps(story: Story): void {
     await page.getByLabel('Value').getByText('lovelace').waitFor()
     await editWord(page, 'lovelace', 'U07')
     await (await confirm(page, 'Save')).getByText('PRECONDITION_FAILED').waitFor()
+    await picture(viewer(), 'record-refused')
     await page.keyboard.press('Escape')
     await answering(page, true, () => page.getByRole('button', { name: 'Discard' }).click())
 

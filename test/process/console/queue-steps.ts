@@ -1,6 +1,7 @@
 /** Browser test steps for queues on the Data page. */
 import assert from 'node:assert/strict'
 import { Queue } from '../../../src/recipes/index.ts'
+import { picture } from '../../support/browser.ts'
 import { closeOutcome, type Story } from '../../support/gateway/console-story.ts'
 import { assertLegible, confirm, connectTo, dataRoute, perform } from './data-page.ts'
 
@@ -27,7 +28,7 @@ export function queueSteps(story: Story): void {
       await (await mails.take({ ttl: 60 }))?.fail(new Error(ERROR))
     }
     await mails.push(Uint8Array.of(0xff), { id: 'later', delay: 86_400_000 })
-    for (let i = 10; i < 40; i++) await mails.push(`mail ${i}`, { id: `waiting-${i}` })
+    for (let i = 10; i < 40; i++) await mails.push(`mail ${i} `.repeat(i), { id: `waiting-${i}` })
     await mails.schedule('yearly', { cron: '0 2 1 1 *', timeZone: 'Europe/Oslo' }, 'greetings')
 
     await visit(viewer(), ROUTE)
@@ -40,6 +41,7 @@ export function queueSteps(story: Story): void {
     await page.reload()
     await row('waiting-39').waitFor()
     assert.equal(await page.locator('.job-id').count(), 5)
+    await picture(viewer(), 'queue-waiting')
     await page.getByRole('button', { name: 'Dead', exact: true }).click()
     await row('dead-1').getByRole('button', { name: 'dead-1' }).click()
     const dialog = page.getByRole('dialog')

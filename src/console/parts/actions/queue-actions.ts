@@ -4,33 +4,20 @@ import { keyText, utf8Bytes } from '../kv/keys.ts'
 import type { Action } from './action.ts'
 import { separated } from './command.ts'
 
-export function pauseAction(queue: string): Action {
-  return {
-    title: 'Pause the queue',
-    about: ['Pauses the queue ', nameNode(queue), '.'],
-    verb: 'Pause',
-    plan: () => ({
-      method: 'POST',
-      path: 'queues/pause',
-      json: { queue },
-      command: ['queue', 'pause', ...separated([queue])],
-    }),
-    dryRun: () => h('p', 'Workers will receive no more jobs. Running jobs finish, and pushes continue.'),
-  }
-}
+const SWITCHES = {
+  pause: { verb: 'Pause', effect: 'Workers will receive no more jobs. Running jobs finish, and pushes continue.' },
+  resume: { verb: 'Resume', effect: 'Workers will receive jobs again.' },
+} as const
 
-export function resumeAction(queue: string): Action {
+export function switchAction(queue: string, operation: keyof typeof SWITCHES): Action {
+  const { verb, effect } = SWITCHES[operation]
+  const command = ['queue', operation, ...separated([queue])]
   return {
-    title: 'Resume the queue',
-    about: ['Resumes the queue ', nameNode(queue), '.'],
-    verb: 'Resume',
-    plan: () => ({
-      method: 'POST',
-      path: 'queues/resume',
-      json: { queue },
-      command: ['queue', 'resume', ...separated([queue])],
-    }),
-    dryRun: () => h('p', 'Workers will receive jobs again.'),
+    title: `${verb} the queue`,
+    about: [`${verb}s the queue `, nameNode(queue), '.'],
+    verb,
+    plan: () => ({ method: 'POST', path: `queues/${operation}`, json: { queue }, command }),
+    dryRun: () => h('p', effect),
   }
 }
 

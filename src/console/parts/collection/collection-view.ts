@@ -8,7 +8,7 @@ import { plural } from '../format.ts'
 import { jsonProblem, sourcesOf } from '../kv/json-text.ts'
 import { keyText, percentText, utf8Bytes, visible } from '../kv/keys.ts'
 import { CursorPages, type Host, keyRows, type LinkQuery, type Listing } from '../kv/listing.ts'
-import { readDefinition } from '../kv/owner.ts'
+import { fetchDefinition } from '../kv/owner.ts'
 import { previewOf } from '../kv/value-text.ts'
 import { type Column, table } from '../table.ts'
 import { BOUNDS, listBody, queryOf, type RecordQuery, whereName } from './requests.ts'
@@ -116,7 +116,9 @@ export class CollectionView implements Listing {
     )
     const onsubmit = (event: Event): void => {
       event.preventDefault()
-      this.#run(bounded === undefined ? { ...this.#typed, startsWith: '', from: '', to: '' } : this.#typed)
+      // The input may have changed since this frame.
+      const isFixed = fields.length > 0 && this.#boundedField(fields) === undefined
+      this.#run(isFixed ? { ...this.#typed, startsWith: '', from: '', to: '' } : this.#typed)
     }
     return h(
       'form.query',
@@ -189,7 +191,7 @@ async function readRecords(client: Client, body: string): Promise<RecordPage> {
 }
 
 async function readIndexes(client: Client, collection: string): Promise<readonly Index[]> {
-  const definition = await readDefinition(client, utf8Bytes(collection))
+  const definition = await fetchDefinition(client, utf8Bytes(collection))
   const indexes = definition === undefined ? [] : memberOf(definition, 'indexes')
   if (!Array.isArray(indexes) || !indexes.every(isIndex))
     throw new Failure('the definition of the collection is malformed', 'INVALID_VALUE', 412)

@@ -32,7 +32,7 @@ export async function ownerOf(client: Client, key: Uint8Array): Promise<Owner | 
   let unknown: Owner | undefined
   for (const owner of possibleOwners(key)) {
     try {
-      if ((await readDefinition(client, owner.collection)) !== undefined) return owner
+      if ((await fetchDefinition(client, owner.collection)) !== undefined) return owner
     } catch (error) {
       if (asFailure(error).status !== 403) throw error
       unknown = { kind: 'unknown', collection: owner.collection }
@@ -42,7 +42,7 @@ export async function ownerOf(client: Client, key: Uint8Array): Promise<Owner | 
 }
 
 /** Returns the text of a collection's definition, or undefined if there is no such collection. */
-export async function readDefinition(client: Client, collection: Uint8Array): Promise<string | undefined> {
+export async function fetchDefinition(client: Client, collection: Uint8Array): Promise<string | undefined> {
   // Absence is the usual case. A browser would log each 404 of a get as an error.
   const key = `${percentText(collection)}%2F_ix%2Fdefinition`
   const { answer, old } = await readData(client, `kv?start=${key}&end=${key}%00`)

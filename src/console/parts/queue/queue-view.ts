@@ -3,7 +3,7 @@ import type { Client } from '../../api/client.ts'
 import { Loaded } from '../../app/loaded.ts'
 import { type Child, h } from '../../dom/node.ts'
 import { type Action, act } from '../actions/action.ts'
-import { pauseAction, removeAction, resumeAction, retryAction } from '../actions/queue-actions.ts'
+import { removeAction, retryAction, switchAction } from '../actions/queue-actions.ts'
 import { badge, button, card, choices, facts, shown } from '../components.ts'
 import { clockSecond, span } from '../format.ts'
 import { documentBytes, keyText, utf8Bytes, visible } from '../kv/keys.ts'
@@ -153,7 +153,9 @@ export class QueueView implements Listing {
       h(
         'div.row.titled',
         h('h2', 'Queue ', paused ? badge('paused', 'warn') : badge('running', 'good')),
-        button(paused ? 'Resume …' : 'Pause …', () => this.#act((paused ? resumeAction : pauseAction)(this.#queue))),
+        button(paused ? 'Resume …' : 'Pause …', () =>
+          this.#act(switchAction(this.#queue, paused ? 'resume' : 'pause')),
+        ),
       ),
       facts(...STATE_NAMES.map((state) => [STATES[state].label, counts[state].toLocaleString('en-US')] as const), [
         'Oldest in line',
