@@ -13,4 +13,4 @@ export const FORMAT_BASELINE = 10
 /** Queues have pauses, schedules and the details of jobs, which an earlier leader would ignore. */
 export const FORMAT_QUEUE_CONTROL = 12
 /** The newest format that this release reads. State machines and storage must support every format up to it. */
-export const FORMAT_READ: number = FORMAT_QUEUE_CONTROL
+export const FORMAT_READ: number = 12

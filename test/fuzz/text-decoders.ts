@@ -13,6 +13,7 @@ import { loadConfig } from '../../src/config/load.ts'
 import { planPatch } from '../../src/config/patch.ts'
 import { environmentName, readEnvironmentLayer, readFlagLayer } from '../../src/config/text-layer.ts'
 import { parseBytes, parseDurationMs, parsePercent } from '../../src/config/units.ts'
+import { decodeDefinition } from '../../src/executor/coordination/queue/schedules.ts'
 import { parseQuery } from '../../src/features/audit/store/documents.ts'
 import { AuditTable } from '../../src/features/audit/store/table.ts'
 import { decodeCursor, encodeCursor } from '../../src/gateway/encoding/cursor.ts'
@@ -28,6 +29,7 @@ import { parseConditions } from '../../src/gateway/routes/kv/conditions.ts'
 import { parseTransaction } from '../../src/gateway/routes/kv/txn.ts'
 import { encodeResults, ResultReader } from '../../src/protocol/calls/index.ts'
 import { decodeReceipt } from '../../src/protocol/coordination/index.ts'
+import { decodeDetails, encodeDetails } from '../../src/protocol/coordination/job-details.ts'
 import { decodeLock, encodeLock } from '../../src/protocol/coordination/lock-value.ts'
 import { FlotillaError } from '../../src/protocol/index.ts'
 import { parseDefinition } from '../../src/recipes/collection/definition.ts'
@@ -123,6 +125,18 @@ export const TEXT_DECODERS: readonly Decoder[] = [
     covers: ['src/protocol/coordination/queue-layout.ts#decodeReceipt'],
     decode: (bytes) => decodeReceipt(textOf(bytes)) !== undefined,
     seeds: ['1.2.3.0', '17.220000000000001.220000000000009.4294967295'].map(bytesOf),
+  },
+  {
+    name: 'details of a job',
+    covers: ['src/protocol/coordination/job-details.ts#decodeDetails'],
+    decode: (bytes) => decodeDetails(Buffer.from(bytes).toString('latin1')) !== undefined,
+    seeds: [encodeDetails({ lastError: 'GET /a', failedAt: 1, scheduledAt: 2, defaults: '[]' })].map(bytesOf),
+  },
+  {
+    name: 'definition of a schedule',
+    covers: ['src/executor/coordination/queue/schedules.ts#decodeDefinition'],
+    decode: (bytes) => decodeDefinition(bytes) !== undefined,
+    seeds: ['{"cron":"0 2 * * *","timeZone":"Europe/Oslo","nextAt":1800000000000,"lastAt":0}'].map(bytesOf),
   },
   {
     name: 'definition of a collection',

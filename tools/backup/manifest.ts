@@ -5,7 +5,7 @@
 
 import { shellWord } from '../cli/index.ts'
 import type { FileFormat } from '../transfer/bulk/read-chunks.ts'
-import { isUserKey, keyFromBase64 } from '../transfer/keys.ts'
+import { isClientKey, keyFromBase64 } from '../transfer/keys.ts'
 import { CorruptBackup, readMetadata, writeMetadata } from './metadata-file.ts'
 import type { Storage } from './storage/storage.ts'
 
@@ -54,7 +54,7 @@ export interface Manifest {
 /** Returns whether a backup holds nothing but the checkpoints of feeds and mirrors. */
 export function isEmptyBackup({ keys, files, changes = [] }: Manifest): boolean {
   const bounds = [...files, ...changes].flatMap(({ first, last }) => [first, last])
-  return keys === 0 || !bounds.map(keyFromBase64).some(isUserKey)
+  return keys === 0 || !bounds.map(keyFromBase64).some(isClientKey)
 }
 
 /** Ranges are written in parallel, so each numbers its own files. */

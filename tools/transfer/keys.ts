@@ -1,6 +1,7 @@
 /** Conversions between the forms of a key. A `Key` is the Latin-1 text of the key's bytes, and sorts like the bytes. */
 import { type Key, keySuccessor } from '../../shard-map/index.ts'
 import { BACKUP_STATUS_PREFIX, bytesToLatin1, LIMITS, latin1ToBytes, prefixEnd } from '../../src/base/index.ts'
+import { QUEUE_CATALOG } from '../../src/protocol/coordination/index.ts'
 import type { KeySpan } from '../../src/protocol/index.ts'
 import { percentEncode } from '../cli/index.ts'
 
@@ -13,6 +14,14 @@ export function isUserKey(key: Key): boolean {
   return (
     !key.startsWith(MIRROR_CHECKPOINTS) && !key.startsWith(FEED_CHECKPOINTS) && !key.startsWith(BACKUP_STATUS_PREFIX)
   )
+}
+
+/**
+ * Also false for the catalog of queues. It is copied like user keys, but a cluster's own leaders write it, and it outlives
+ * deleted queues. It therefore neither makes a target occupied, nor shows that a client has written.
+ */
+export function isClientKey(key: Key): boolean {
+  return isUserKey(key) && !key.startsWith(QUEUE_CATALOG)
 }
 
 export function spanOf(prefix: Uint8Array): KeySpan {

@@ -65,10 +65,13 @@ export function itemOf(delivery: Delivery, link: QueueLink, keys: Layout): Taken
     isFinished = true
     lease.forget()
   }
-  const send = async (name: Ending, fields: Return): Promise<boolean> => {
+  const send = async <Name extends Ending | 'queues/keep-defaults'>(
+    name: Name,
+    fields: Omit<Arguments[Name], 'receipt'>,
+  ): Promise<boolean> => {
     // Throws if the cluster has been replaced, where the receipt could match another job.
     leaseOf(lock)
-    return (await link.call(name, { receipt, ...fields })).ok
+    return (await link.call(name, { receipt, ...fields } as Arguments[Name])).ok
   }
   const finish = async (name: Ending, fields: Return = {}): Promise<boolean> => {
     if (isFinished) return false
@@ -130,10 +133,7 @@ export function itemOf(delivery: Delivery, link: QueueLink, keys: Layout): Taken
     },
   }
   const keep = async (defaults: string): Promise<void> => {
-    const store = async (): Promise<boolean> => {
-      leaseOf(lock)
-      return (await link.call('queues/keep-defaults', { receipt, defaults })).ok
-    }
+    const store = () => send('queues/keep-defaults', { defaults })
     const isValid = await whileHeld(lock, store).catch((error: unknown) => {
       // Work continues during an upgrade.
       if (error instanceof FlotillaError && error.reason === 'upgrade-required') return true

@@ -52,7 +52,7 @@ interface Identity {
   readonly isCompressed?: boolean
 }
 
-/** The next cluster format must skip this number. */
+/** No cluster format has this number. */
 export const FORMAT_COMPRESSED_DIRECTORY = 11
 const IDENTITY_FILE = 'flotilla.json'
 /** The errors of syncing a directory that is unreadable or on a read-only file system. */
@@ -215,7 +215,7 @@ function readIdentity(root: string): Identity | undefined {
   if (typeof format === 'number' && format > FORMAT_READ) {
     throw new LogStoreError(
       'UNSUPPORTED_VERSION',
-      `${root} has data format ${format}, this program reads formats up to ${Math.max(FORMAT_READ, FORMAT_COMPRESSED_DIRECTORY)}: start it with the release that wrote it or a newer one`,
+      `${root} has data format ${format}, this program reads formats up to ${FORMAT_READ}: start it with the release that wrote it or a newer one`,
     )
   }
   const isWhole = isFormat(format) && typeof storeId === 'string' && typeof incarnation === 'string'

@@ -203,7 +203,10 @@ test('polling the counts of a backlog is exact, and adds little load to its shar
   TestCluster.with(CLUSTER, async (cluster) => {
     const db = cluster.client
     const queue = new Queue(db, 'q')
-    await db.batch(Array.from({ length: 3_500 }, (_, i) => ({ op: 'put', key: `q/items/${padded(i + 1)}`, value: '' })), { atomic: true })
+    await db.batch(
+      Array.from({ length: 3_500 }, (_, i) => ({ op: 'put', key: `q/items/${padded(i + 1)}`, value: '' })),
+      { atomic: true },
+    )
     await sleep(60_000)
     for (let second = 0; second < 10; second++) {
       assert.equal((await queue.counts()).waiting, 3_500 - second)

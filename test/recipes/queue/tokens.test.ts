@@ -11,7 +11,7 @@ const entry = (name: string, role: string, prefixes?: string[]) => ({
   name,
   role,
   prefixes,
-  sha256: createHash('sha256').update(secret(name)).digest('hex'),
+  hash: `sha256:${createHash('sha256').update(secret(name)).digest('hex')}`,
 })
 
 test('a token lists only the queues that it covers, and only a writer controls them', async (t) => {
@@ -34,12 +34,20 @@ test('a token lists only the queues that it covers, and only a writer controls t
   }
   assert.deepEqual(await namesOf('root'), ['a', 'b/one', 'b/two', 'c', 'd', 'e'])
   assert.deepEqual(await namesOf('tenant'), ['b/one', 'b/two', 'd'])
-  assert.deepEqual([await namesOf('tenant', { prefix: 'a' }), await namesOf('viewer', { prefix: 'b/t' })], [[], ['b/two']])
+  assert.deepEqual(
+    [await namesOf('tenant', { prefix: 'a' }), await namesOf('viewer', { prefix: 'b/t' })],
+    [[], ['b/two']],
+  )
   const { next } = await post('root', 'list', { limit: 3 })
   assert.deepEqual(await namesOf('tenant', { cursor: next }), ['d'])
   assert.deepEqual(await Array.fromAsync(Queue.list(tenant.namespace('b/')), ({ name }) => name), ['one', 'two'])
 
-  const writes = { pause: {}, resume: {}, schedule: { schedule: 's', cron: '0 2 * * *', value: '' }, unschedule: { schedule: 's' } }
+  const writes = {
+    pause: {},
+    resume: {},
+    schedule: { schedule: 's', cron: '0 2 * * *', value: '' },
+    unschedule: { schedule: 's' },
+  }
   for (const [action, fields] of Object.entries({ ...writes, describe: {}, jobs: {}, schedules: {} })) {
     const status = async (name: string, queue: string) => (await post(name, action, { queue, ...fields })).status
     const statuses = [await status('tenant', 'b/one'), await status('tenant', 'c'), await status('viewer', 'b/one')]

@@ -64,10 +64,10 @@ test('a directory of another store is refused and left alone', async (context) =
 test('a newer or unreadable identity is refused', async (context) => {
   const directory = temporaryDirectory(context)
   const identity = path.join(directory, 'flotilla.json')
-  fs.writeFileSync(identity, JSON.stringify({ format: FORMAT_COMPRESSED_DIRECTORY + 1 }))
+  fs.writeFileSync(identity, JSON.stringify({ format: FORMAT_READ + 1 }))
   await assert.rejects(
     acquireDataDirectory(directory, { storeId: 's1' }, () => 'x'),
-    failsWith('UNSUPPORTED_VERSION', new RegExp(`format ${FORMAT_COMPRESSED_DIRECTORY + 1}`)),
+    failsWith('UNSUPPORTED_VERSION', new RegExp(`format ${FORMAT_READ + 1}`)),
   )
   fs.writeFileSync(identity, '{"format": 1')
   await assert.rejects(
@@ -305,14 +305,14 @@ test('a directory that cannot be used says why', async (context) => {
   )
 })
 
-test('the mark for compressed tables exceeds every cluster format, which it preserves', async (context) => {
+test('the mark for compressed tables is no cluster format, and preserves that format', async (context) => {
   const directory = temporaryDirectory(context)
   const stored = () => JSON.parse(fs.readFileSync(path.join(directory, 'flotilla.json'), 'utf8'))
   const acquire = () => acquireDataDirectory(directory, { storeId: 's1', clusterId: 'c' }, () => 'first')
   const first = await acquire()
   await Promise.all([first.raiseFormat(FORMAT_BASELINE), first.markCompressed()])
   assert.deepEqual(stored(), { format: 11, clusterFormat: FORMAT_BASELINE, storeId: 's1', incarnation: 'first' })
-  assert(stored().format > FORMAT_READ)
+  assert(FORMAT_COMPRESSED_DIRECTORY > FORMAT_BASELINE && FORMAT_COMPRESSED_DIRECTORY !== FORMAT_READ)
   await first.release()
   const second = await acquire()
   assert.deepEqual([second.format, second.isCompressed], [FORMAT_BASELINE, true])

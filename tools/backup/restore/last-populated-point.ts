@@ -3,7 +3,7 @@
  * that may have added a key. After that point the keys only decrease, so a binary search applies.
  */
 import { present } from '../../../src/base/index.ts'
-import { isUserKey } from '../../transfer/keys.ts'
+import { isClientKey } from '../../transfer/keys.ts'
 import type { Log, Point, PointName } from '../log/log.ts'
 import { bytesOf, readManifest } from '../manifest.ts'
 import { readIntactFile } from '../record-file.ts'
@@ -48,7 +48,7 @@ async function effectOf(log: Log, point: Point, selection: Selection): Promise<'
     await addSegments(sorted, log, point.segments, selection)
     let hasDeletes = false
     for await (const { kind, key } of sorted.read()) {
-      if (!isUserKey(key)) continue
+      if (!isClientKey(key)) continue
       if (kind === 'put') return 'may-add'
       hasDeletes ||= kind === 'delete'
     }

@@ -15,7 +15,7 @@ import {
   warnAboutIndexes,
 } from '../../transfer/collections/rebuild-warning.ts'
 import { clusterIdsWithRetries, sharesId } from '../../transfer/identity.ts'
-import { FEED_CHECKPOINTS, isUserKey, keyToBase64 } from '../../transfer/keys.ts'
+import { FEED_CHECKPOINTS, isClientKey, keyToBase64 } from '../../transfer/keys.ts'
 import { raiseRevisions } from '../../transfer/raise-revisions.ts'
 import { hasKey } from '../../transfer/scan.ts'
 import { onInterruption } from '../interruption.ts'
@@ -200,7 +200,7 @@ async function requireEmptyTarget(
   { selection, command, isDryRun }: RestoreOptions,
   skipped: ReadonlySet<Key>,
 ): Promise<void> {
-  if (!(await hasKey(session, selection.target, (key) => isUserKey(key) && !skipped.has(key)))) return
+  if (!(await hasKey(session, selection.target, (key) => isClientKey(key) && !skipped.has(key)))) return
   const dryRun = isDryRun ? '' : ' --dry-run'
   const [target, ...next] = selection.isEverything
     ? [

@@ -225,6 +225,34 @@ const ROWS: readonly Omit<Mutant, 'area'>[] = [
     after: '',
     breaks: EXACT,
   },
+  {
+    id: 'counts: keep a written page',
+    file: 'src/storage/data-store/read-path.ts',
+    before: '    this.#known.write(key, value)\n    this.#counts.write(key)\n',
+    after: '    this.#known.write(key, value)\n',
+    breaks: 'a count includes every earlier write',
+  },
+  {
+    id: 'counts: keep the pages under a run',
+    file: 'src/storage/data-store/read-path.ts',
+    before: 'this.#counts.writeRun(run.keys)',
+    after: '',
+    breaks: 'a count includes every earlier write',
+  },
+  {
+    id: 'counts: ignore a write during the scan',
+    file: 'src/storage/cache/page-counts.ts',
+    before: 'next <= observation.written',
+    after: 'observation !== null',
+    breaks: 'a remembered count is current',
+  },
+  {
+    id: 'counts: sum a page beyond the range',
+    file: 'src/storage/cache/page-counts.ts',
+    before: ' || page.end > end) break',
+    after: ') break',
+    breaks: 'a count stays within its range',
+  },
 ]
 
 export const CACHE_MUTANTS: readonly Mutant[] = ROWS.map((row) => ({ ...row, area: 'caches' }))

@@ -8,7 +8,7 @@ import { StopRequest } from '../../cli/stop-request.ts'
 import { ClusterConnection } from '../cluster-connection.ts'
 import { SourceDataLoss, Transfer } from '../engine.ts'
 import { clusterIds, isReplaced } from '../identity.ts'
-import { isUserKey, keyToBase64, spanOf } from '../keys.ts'
+import { isClientKey, keyToBase64, spanOf } from '../keys.ts'
 import { hasKey } from '../scan.ts'
 import type { Source } from '../source.ts'
 import { KeyOwnership } from './key-ownership.ts'
@@ -119,7 +119,7 @@ async function resumePoint(
   stored: LedgerHeader | undefined,
   { resume, overwrite, prefix, addPrefix }: MigrationOptions,
 ): Promise<LedgerHeader | undefined> {
-  if (!(await hasKey(session, span, isUserKey))) return undefined
+  if (!(await hasKey(session, span, isClientKey))) return undefined
   // After an interruption, `--overwrite` resumes too: starting afresh would overwrite the writers that have moved.
   if (overwrite === true || (resume === true && stored !== undefined)) {
     if (stored !== undefined) await write(session.context.stderr, 'resuming an interrupted migration\n')

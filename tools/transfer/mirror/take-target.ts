@@ -9,7 +9,7 @@ import { CliError, displayKey, EXIT, keyOf } from '../../cli/index.ts'
 import { requireSupportedGateway } from '../../cli/release.ts'
 import type { ClusterConnection } from '../cluster-connection.ts'
 import { clusterIds, type Identity, isReplaced } from '../identity.ts'
-import { isUserKey, MIRROR_CHECKPOINTS, spanOf } from '../keys.ts'
+import { isClientKey, MIRROR_CHECKPOINTS, spanOf } from '../keys.ts'
 import { hasKey } from '../scan.ts'
 import { Checkpoint, hasLiveWriter, type MirrorState, parseCheckpoint, readCheckpoint } from './checkpoint.ts'
 
@@ -43,7 +43,7 @@ export async function takeTarget({ source, target, prefix }: MirrorPair, replace
   }))
   const isSame = known !== undefined && isSameSource(known, identity, from, span)
   const isResumed = !replace && isSame && known.position !== null && known.guard !== null
-  if (!isResumed && !replace && (await target.retry(() => hasKey(target.session, span, isUserKey)))) {
+  if (!isResumed && !replace && (await target.retry(() => hasKey(target.session, span, isClientKey)))) {
     const where = prefix === '' ? '' : ` under ${displayKey(span.start)}`
     const origin = known === undefined || isSame ? '' : `, mirrored from a different cluster (${known.from.join(',')})`
     throw precondition(`the target already has keys${where}${origin}`, REPLACE_HINT)

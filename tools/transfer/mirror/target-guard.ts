@@ -10,14 +10,13 @@ import { createHash } from 'node:crypto'
 import type { Key } from '../../../shard-map/index.ts'
 import { sleep } from '../../../src/base/index.ts'
 import type { BulkResult } from '../../../src/client/index.ts'
-import { QUEUE_CATALOG } from '../../../src/protocol/coordination/index.ts'
 import type { KeySpan } from '../../../src/protocol/index.ts'
 import { tokenCoverage } from '../../../src/router/index.ts'
 import { CliError, displayKey, EXIT, keyOf } from '../../cli/index.ts'
 import type { Write } from '../batches.ts'
 import type { ClusterConnection } from '../cluster-connection.ts'
 import { type KeyChange, KeyStream } from '../key-stream.ts'
-import { isUserKey } from '../keys.ts'
+import { isClientKey } from '../keys.ts'
 import { REPLACE_HINT } from './take-target.ts'
 
 export interface GuardOptions {
@@ -151,8 +150,7 @@ export class TargetGuard {
 
   /** The response to an own write may arrive after its event. */
   #classify(key: Key, revision: number): void {
-    // The target's leaders maintain these keys even if its queues are only read.
-    if (key.startsWith(QUEUE_CATALOG)) return
+    if (!isClientKey(key)) return
     if (this.#nowMs < this.#inheritedUntilMs && this.#inherited.has(keyDigest(key))) this.#options.onStale(key)
     else this.#unexplained.set(`${revision} ${key}`, key)
   }
@@ -172,7 +170,7 @@ export class TargetGuard {
       target.interrupted()
       for (const item of items) {
         const key = keyOf(item)
-        if (!isUserKey(key) || isCovered(key, item.revision)) continue
+        if (isCovered(key, item.revision)) continue
         if (item.revision > (this.#own.get(key) ?? 0)) this.#classify(key, item.revision)
       }
     }

@@ -24,7 +24,7 @@ import { asFlotillaError } from '../../machine-host.ts'
 import { Draft } from '../draft.ts'
 import type { InstanceContext } from '../instance.ts'
 import { encodeValue } from './public-form.ts'
-import { below, decodeKey, encodeKey } from './ranges.ts'
+import { below, keyOfPosition, positionOf } from './ranges.ts'
 
 /** Bounds the delay of a queue's first push while the shard of the entries is unavailable. */
 const CALL = { timeoutMs: 1_000 }
@@ -81,17 +81,17 @@ export class Catalog {
     { cursor, limit = LIMITS.scanPageItemsDefault }: Arguments['queues/list'],
   ): Promise<Results['queues/list']> {
     const queues: ListedQueue[] = []
-    let position = cursor === undefined ? QUEUE_CATALOG : decodeKey(QUEUE_CATALOG, cursor)
+    let position = cursor === undefined ? QUEUE_CATALOG : keyOfPosition(QUEUE_CATALOG, cursor)
     let left = limit
     for (const common of commonPrefixes(prefix, permitted)) {
       const first = QUEUE_CATALOG + common
       const start = first > position ? first : position
       const end = bytesToLatin1(prefixEnd(latin1ToBytes(first)) as Uint8Array)
       if (start >= end) continue
-      if (left === 0) return { queues, next: encodeKey(QUEUE_CATALOG, start) }
+      if (left === 0) return { queues, next: positionOf(QUEUE_CATALOG, start) }
       const page = await draft.scan(start, end, left)
       queues.push(...(await this.#confirm(draft, page.items)))
-      if (page.next !== undefined) return { queues, next: encodeKey(QUEUE_CATALOG, page.next) }
+      if (page.next !== undefined) return { queues, next: positionOf(QUEUE_CATALOG, page.next) }
       left -= page.items.length
       position = end
     }

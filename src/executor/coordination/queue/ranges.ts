@@ -43,19 +43,19 @@ export function remaining(
 }
 
 export function toCursor(keys: QueueLayout, start: Key | undefined, end: Key): string | null {
-  return start === undefined ? null : `${encodeKey(keys.base, start)}.${encodeKey(keys.base, end)}`
+  return start === undefined ? null : `${positionOf(keys.base, start)}.${positionOf(keys.base, end)}`
 }
 
 export function fromCursor(keys: QueueLayout, cursor: string | undefined): Range | undefined {
   if (cursor === undefined) return undefined
   const [start = '', end = ''] = cursor.split('.')
-  return [decodeKey(keys.base, start), decodeKey(keys.base, end)]
+  return [keyOfPosition(keys.base, start), keyOfPosition(keys.base, end)]
 }
 
-export function encodeKey(base: Key, key: Key): string {
+export function positionOf(base: Key, key: Key): string {
   return Buffer.from(key.slice(base.length), 'latin1').toString('base64url')
 }
 
-export function decodeKey(base: Key, text: string): Key {
+export function keyOfPosition(base: Key, text: string): Key {
   return (base + Buffer.from(text, 'base64url').toString('latin1')).slice(0, LIMITS.keyBytesMax + 1)
 }

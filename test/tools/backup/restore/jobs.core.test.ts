@@ -49,7 +49,8 @@ test('in every mode, a worker receives jobs only after the other keys are restor
 test('a restore that resumes among the jobs neither repeats them nor undoes their effects', async (t) => {
   const { store, shop, queue, clear, flotilla, attempt } = await startShop(t)
   await Promise.all(Array.from({ length: BATCH_OPS_MAX + 1 }, () => queue.push('job')))
-  const { keys } = await flotilla('backup')
+  await flotilla('backup')
+  const keys = await shop.count()
   const waiting = async () => Object.keys(await store.contents()).filter((key) => key.includes('/items/')).length
   const proxy = await startProxy(t, store, async () => (await waiting()) > 0 && 'deny')
   for (const [mode, expected] of [
@@ -109,9 +110,17 @@ test('a restore brings back the errors, the pause, the schedules and the list', 
   await (await queue.take({ ttl: 30 }))?.giveBack({ delay: 600_000, error: '451' })
   await queue.schedule('yearly', { cron: '0 0 1 1 *' }, 'report')
   await queue.pause()
-  const state = async () => [await Array.fromAsync(Queue.list(store.client)), await Array.fromAsync(queue.jobs()), await queue.schedules()]
+  const state = async () => [
+    await Array.fromAsync(Queue.list(store.client)),
+    await Array.fromAsync(queue.jobs()),
+    await queue.schedules(),
+  ]
   const before = await state()
-  assert.partialDeepStrictEqual(before, [[{ paused: true }], [{ lastError: '451' }, { lastError: '550' }], [{ name: 'yearly' }]])
+  assert.partialDeepStrictEqual(before, [
+    [{ paused: true }],
+    [{ lastError: '451' }, { lastError: '550' }],
+    [{ name: 'yearly' }],
+  ])
   const { takenAt } = await flotilla('backup')
   for (const prefix of ['mails/', 'flotilla/queues/']) await store.client.deleteRange({ prefix })
   await flotilla('restore', '--at', takenAt)

@@ -61,7 +61,10 @@ test('an operator finds a queue, reads why its job failed, pauses it and schedul
   const dead = { id: 'bad', state: 'dead', lastError: '550\x1b[2J no such mailbox' }
   assert.partialDeepStrictEqual(await json('jobs', 'mails'), { jobs: [{ id: 'good', state: 'waiting' }, dead] })
   const table = (await cli('dead', 'mails', '-o', 'table')).stdout
-  assert.deepEqual([table.includes('no such mailbox'), table.includes('\x1b'), table.includes('good')], [true, false, false])
+  assert.deepEqual(
+    [table.includes('no such mailbox'), table.includes('\x1b'), table.includes('good')],
+    [true, false, false],
+  )
 
   assert.deepEqual(await json('pause', 'mails'), { changed: true })
   assert.partialDeepStrictEqual(await json('ls'), { queues: [{ queue: 'mails', waiting: 1, dead: 1, paused: true }] })
@@ -72,9 +75,29 @@ test('an operator finds a queue, reads why its job failed, pauses it and schedul
   const times = ['--cron', '0 2 * * *', '--time-zone', 'Asia/Tokyo']
   const { nextAt } = await json('schedule', 'mails', 'nightly', 'digest', ...times)
   assert.equal(new Date(nextAt).getUTCHours(), 17)
-  assert.partialDeepStrictEqual(await json('schedules', 'mails'), { schedules: [{ schedule: 'nightly', nextAt, value: 'digest' }] })
+  assert.partialDeepStrictEqual(await json('schedules', 'mails'), {
+    schedules: [{ schedule: 'nightly', nextAt, value: 'digest' }],
+  })
   assert.deepEqual(await json('unschedule', 'mails', 'nightly'), { deleted: 1 })
-  for (const words of [['pause', 'mials'], ['remove', 'mails', '--id', 'good'], ['unschedule', 'mails', 'nightly']])
+  for (const words of [
+    ['pause', 'mials'],
+    ['remove', 'mails', '--id', 'good'],
+    ['unschedule', 'mails', 'nightly'],
+  ])
     assert.equal((await cli(...words)).exitCode, 3, words.join(' '))
   assert.match((await cli('schedule', 'mails', 'nightly', 'digest', '--cron', '0 25 * * *')).stderr, /cron must be/)
+})
+
+test('discovery lists the queues that were stored without a leader, from then on', async (t) => {
+  const { base } = await startStore(t)
+  await using db = await connect(base)
+  const names = async (...flags: string[]) =>
+    JSON.parse((await run(['queue', 'ls', ...flags, '-e', base])).stdout).queues.map(
+      ({ queue }: { queue: string }) => queue,
+    )
+  await db.put('idle ü/last', '17')
+  await db.put('user/last', 'Lovelace')
+  await db.transact(async (tx) => Queue.pushIn(tx, 'outbox', 'job'))
+  const found = ['idle ü', 'outbox']
+  assert.deepEqual([await names(), await names('--discover'), await names()], [[], found, found])
 })

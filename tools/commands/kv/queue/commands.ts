@@ -1,5 +1,6 @@
 /** `flotilla queue`: defines its commands, and runs those that concern whole queues. */
 import { type Command, Option } from 'commander'
+import { LIMITS } from '../../../../src/base/index.ts'
 import { JOB_STATES, type Results } from '../../../../src/protocol/coordination/index.ts'
 import {
   CliError,
@@ -8,11 +9,14 @@ import {
   EXIT,
   formatTable,
   type JsonKey,
+  keyOf,
   known,
   type Session,
   shortDuration,
   UsageError,
 } from '../../../cli/index.ts'
+import { jsonKeyOf, spanOf } from '../../../transfer/keys.ts'
+import { scanPages } from '../../../transfer/scan.ts'
 import { examples, type Registry, withSession } from '../../registry.ts'
 import { pages, printResult, printRows, reportIfUnknown, send, unknownQueue } from './calls.ts'
 import { listJobs, purge, remove, retry } from './jobs.ts'
@@ -20,6 +24,9 @@ import { listSchedules, schedule, unschedule } from './schedules.ts'
 
 type Counts = Results['queues/counts']
 type Row = Counts & Pick<Results['queues/list']['queues'][number], 'queue' | 'keyEncoding'>
+
+/** A queue has its counter, or else jobs that transactions have pushed. */
+const QUEUE_KEY = /^(.*)\/(?:last|scheduled\/\d{16}(?:\/[^/]*){1,2}\/\d+)$/s
 
 const COUNT_COLUMNS: readonly Column<Counts>[] = [
   ...JOB_STATES.map((name) => ({ name, value: (counts: Counts) => counts[name] })),
@@ -60,9 +67,13 @@ export function addQueue(parent: Command, registry: Registry): void {
     .command('ls')
     .description('list the queues with their counts')
     .option('--prefix <prefix>', 'only the queues whose name starts with this')
+    .option('--discover', 'first read all keys, to add the queues that no worker or command has used yet')
     .addHelpText('after', examples('flotilla queue ls', 'flotilla queue ls --prefix tenant-7/'))
-    .action(({ prefix = '' }: { prefix?: string }, command: Command) =>
-      withSession(registry, command, (session) => list(session, prefix)),
+    .action(({ prefix = '', ...flags }: { prefix?: string; discover?: true }, command: Command) =>
+      withSession(registry, command, async (session) => {
+        if (flags.discover) await discover(session, prefix)
+        await list(session, prefix)
+      }),
     )
   add('show', 'count the jobs, and show the age of the first in line', show)
   add('jobs', 'list jobs in the order of delivery, with their last errors', listJobs, '--state delayed')
@@ -85,6 +96,18 @@ export function addQueue(parent: Command, registry: Registry): void {
     .requiredOption('--cron <expression>', 'five fields, or six of which the first is the second')
     .option('--time-zone <zone>', 'name of an IANA time zone (default: UTC)')
   add('unschedule', 'delete a schedule', unschedule, 'nightly').argument('<name>', 'schedule name')
+}
+
+/** Describing a queue enters it in the catalog. */
+async function discover(session: Session, prefix: string): Promise<void> {
+  const names = new Set<string>()
+  for await (const { items } of scanPages(session, { span: spanOf(Buffer.from(prefix)), keysOnly: true }))
+    for (const item of items) {
+      const name = QUEUE_KEY.exec(keyOf(item))?.[1]
+      if (name === undefined || names.has(name) || name.length > LIMITS.queueNameBytesMax) continue
+      names.add(name)
+      await send(session, 'queues/describe', jsonKeyOf(name), {})
+    }
 }
 
 async function list(session: Session, prefix: string): Promise<void> {
