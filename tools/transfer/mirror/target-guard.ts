@@ -16,7 +16,7 @@ import { CliError, displayKey, EXIT, keyOf } from '../../cli/index.ts'
 import type { Write } from '../batches.ts'
 import type { ClusterConnection } from '../cluster-connection.ts'
 import { type KeyChange, KeyStream } from '../key-stream.ts'
-import { isUserKey } from '../keys.ts'
+import { isClientKey } from '../keys.ts'
 import { REPLACE_HINT } from './take-target.ts'
 
 export interface GuardOptions {
@@ -150,6 +150,7 @@ export class TargetGuard {
 
   /** The response to an own write may arrive after its event. */
   #classify(key: Key, revision: number): void {
+    if (!isClientKey(key)) return
     if (this.#nowMs < this.#inheritedUntilMs && this.#inherited.has(keyDigest(key))) this.#options.onStale(key)
     else this.#unexplained.set(`${revision} ${key}`, key)
   }
@@ -169,7 +170,7 @@ export class TargetGuard {
       target.interrupted()
       for (const item of items) {
         const key = keyOf(item)
-        if (!isUserKey(key) || isCovered(key, item.revision)) continue
+        if (isCovered(key, item.revision)) continue
         if (item.revision > (this.#own.get(key) ?? 0)) this.#classify(key, item.revision)
       }
     }

@@ -49,7 +49,8 @@ test('in every mode, a worker receives jobs only after the other keys are restor
 test('a restore that resumes among the jobs neither repeats them nor undoes their effects', async (t) => {
   const { store, shop, queue, clear, flotilla, attempt } = await startShop(t)
   await Promise.all(Array.from({ length: BATCH_OPS_MAX + 1 }, () => queue.push('job')))
-  const { keys } = await flotilla('backup')
+  await flotilla('backup')
+  const keys = await shop.count()
   const waiting = async () => Object.keys(await store.contents()).filter((key) => key.includes('/items/')).length
   const proxy = await startProxy(t, store, async () => (await waiting()) > 0 && 'deny')
   for (const [mode, expected] of [
@@ -99,4 +100,29 @@ test('a lost response does not repeat a completed job', async (t) => {
     assert.equal(handled, 2, mode)
     assert.equal(attempts, problem === undefined ? 2 : 3)
   }
+})
+
+test('a restore brings back the errors, the pause, the schedules and the list', async (t) => {
+  const { store, flotilla } = await startLog(t)
+  const queue = new Queue(store.client, 'mails')
+  for (const value of ['dead', 'delayed']) await queue.push(value)
+  await (await queue.take({ ttl: 30 }))?.fail('550')
+  await (await queue.take({ ttl: 30 }))?.giveBack({ delay: 600_000, error: '451' })
+  await queue.schedule('yearly', { cron: '0 0 1 1 *' }, 'report')
+  await queue.pause()
+  const state = async () => [
+    await Array.fromAsync(Queue.list(store.client)),
+    await Array.fromAsync(queue.jobs()),
+    await queue.schedules(),
+  ]
+  const before = await state()
+  assert.partialDeepStrictEqual(before, [
+    [{ paused: true }],
+    [{ lastError: '451' }, { lastError: '550' }],
+    [{ name: 'yearly' }],
+  ])
+  const { takenAt } = await flotilla('backup')
+  for (const prefix of ['mails/', 'flotilla/queues/']) await store.client.deleteRange({ prefix })
+  await flotilla('restore', '--at', takenAt)
+  assert.deepEqual(await state(), before)
 })

@@ -1,0 +1,64 @@
+/** Actions on a queue and on its jobs. */
+import { type Child, h } from '../../dom/node.ts'
+import { keyText, utf8Bytes } from '../kv/keys.ts'
+import type { Action } from './action.ts'
+import { separated } from './command.ts'
+
+const SWITCHES = {
+  pause: { verb: 'Pause', effect: 'Workers will receive no more jobs. Running jobs finish, and pushes continue.' },
+  resume: { verb: 'Resume', effect: 'Workers will receive jobs again.' },
+} as const
+
+export function switchAction(queue: string, operation: keyof typeof SWITCHES): Action {
+  const { verb, effect } = SWITCHES[operation]
+  const command = ['queue', operation, ...separated([queue])]
+  return {
+    title: `${verb} the queue`,
+    about: [`${verb}s the queue `, nameNode(queue), '.'],
+    verb,
+    plan: () => ({ method: 'POST', path: `queues/${operation}`, json: { queue }, command }),
+    dryRun: () => h('p', effect),
+  }
+}
+
+export function retryAction(queue: string, id: string): Action {
+  return {
+    title: 'Retry the job',
+    about: ['Retries the job ', nameNode(id), ' of the queue ', nameNode(queue), '.'],
+    verb: 'Retry',
+    plan: () => ({
+      method: 'POST',
+      path: 'queues/retry',
+      json: { queue, id },
+      command: ['queue', 'retry', `--id=${id}`, ...separated([queue])],
+    }),
+    dryRun: () => h('p', 'The job will be queued again, if it is still a dead letter.'),
+    result: (response) => (response as { count: number }).count === 0 && unchanged('is no longer a dead letter'),
+  }
+}
+
+export function removeAction(queue: string, id: string): Action {
+  return {
+    title: 'Remove the job',
+    about: ['Removes the job ', nameNode(id), ' from the queue ', nameNode(queue), '.'],
+    verb: 'Remove',
+    isDangerous: true,
+    plan: () => ({
+      method: 'POST',
+      path: 'queues/cancel',
+      json: { queue, id },
+      command: ['queue', 'remove', `--id=${id}`, ...separated([queue])],
+    }),
+    dryRun: () =>
+      h('p', 'The job will be deleted in any state. A worker that is running it can no longer complete it.'),
+    result: (response) => !(response as { ok: boolean }).ok && unchanged('no longer exists'),
+  }
+}
+
+function unchanged(reason: string): Child {
+  return h('p.notice.warn', `Nothing was changed, because the job ${reason}.`)
+}
+
+function nameNode(name: string): Child {
+  return h('code', keyText(utf8Bytes(name)))
+}
