@@ -58,10 +58,16 @@ const BODIES = Object.entries<object>({
   '/queues/done': receipt,
   '/queues/renew': receipt,
   '/queues/give-back': receipt,
+  '/queues/fail': receipt,
+  '/queues/keep-defaults': { ...receipt, defaults: '[]' },
+  '/queues/schedule': { queue: 'q', schedule: 's', cron: '* * * * *', value: 'v' },
+  '/queues/unschedule': { queue: 'q', schedule: 's' },
   '/queues/abandon': { queue: 'q', request: 'r' },
   '/queues/cancel': { queue: 'q', id: 'i' },
   ...Object.fromEntries(
-    ['purge', 'retry', 'dead-letters', 'counts', 'time'].map((name) => [`/queues/${name}`, { queue: 'q' }]),
+    ['purge', 'retry', 'dead-letters', 'counts', 'time', 'jobs', 'pause', 'resume', 'schedules', 'describe'].map(
+      (name) => [`/queues/${name}`, { queue: 'q' }],
+    ),
   ),
   '/collections/create': { collection: 'c', id: 'i', value: {} },
   '/collections/put': { collection: 'c', id: 'i', value: {} },

@@ -177,6 +177,8 @@ test('checkpoints of release 0.7.0 resume', async (t) => {
   const fixture = (name: string) => read(path.join(ROOT, 'test/tools/backup/fixtures/checkpoints-0.7.0', name))
   await store.put('a', '1')
   await new Queue(store.client, 'jobs').push('job')
+  // The checkpoint has the number of keys, and 0.7.0 kept no catalog.
+  await store.client.del('flotilla/queues/jobs/')
   const { backup, takenAt, keys } = await flotilla('backup')
   assertExit(await attempt('restore', ['--overwrite'], INTERRUPTED), 130)
   const progress = path.join(backup, 'manifest.json.progress')

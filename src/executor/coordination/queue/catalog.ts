@@ -4,8 +4,8 @@
  *
  * Life cycle of an entry:
  * 1. The round that gives a queue its counter writes the entry first.
- * 2. A queue that came into being otherwise, as by a restore of its prefix or under an earlier release, gets its entry at
- *    its next operation.
+ * 2. A queue that came into being otherwise, as by a restore of its prefix or under an earlier release, gets its entry
+ *    from the periodic check that its operations start.
  * 3. A list deletes an old entry whose queue has no keys. It is conditional, so it cannot undo a later step 1.
  *
  * Entries are hints. A list confirms each, and no operation fails because its entry cannot be written.
@@ -28,8 +28,10 @@ import { below, keyOfPosition, positionOf } from './ranges.ts'
 
 /** Bounds the delay of a queue's first push while the shard of the entries is unavailable. */
 const CALL = { timeoutMs: 1_000 }
-/** The entry of a queue in use is checked this often, and an entry is not deleted before this age. */
-const PERIOD_MS = 60_000
+/** The entry of a queue in use is checked this often. */
+const PERIOD_MS = 10_000
+/** A younger entry may belong to a round that has yet to commit. */
+const STALE_AFTER_MS = 60_000
 const CHECKED_MAX = 10_000
 
 type Context = Pick<InstanceContext, 'router' | 'clock' | 'onFatal'>
@@ -59,17 +61,13 @@ export class Catalog {
     }
     if (this.#checked.has(routingKey)) return
     this.#checked.add(routingKey)
-    const [draft, keys] = [new Draft(router, CALL), layout()]
-    const check = async (): Promise<void> => {
-      if (await exists(draft, keys)) await this.#repair(keys)
-    }
-    check().catch(asFlotillaError).catch(onFatal)
+    this.#repair(new Draft(router, CALL), layout()).catch(asFlotillaError).catch(onFatal)
   }
 
   async describe(draft: Draft, keys: QueueLayout): Promise<Results['queues/describe']> {
     await draft.fetch([keys.last, keys.paused])
     if (!(await exists(draft, keys))) return { exists: false, paused: false }
-    await this.#repair(keys).catch(asFlotillaError)
+    await this.#repair(draft, keys).catch(asFlotillaError)
     return { exists: true, paused: draft.peek(keys.paused) !== undefined }
   }
 
@@ -110,16 +108,16 @@ export class Catalog {
         const { value: queue, encoding: keyEncoding } = encodeValue(latin1ToBytes(name))
         return [{ queue, keyEncoding, paused: draft.peek(keys.paused) !== undefined }]
       }
-      if (clock.wallMs() - numberIn(value) > PERIOD_MS)
+      if (clock.wallMs() - numberIn(value) > STALE_AFTER_MS)
         await router.delete(key, { kind: 'revision', revision }, CALL).catch(asFlotillaError)
       return []
     })
     return (await Promise.all(confirmed)).flat()
   }
 
-  async #repair(keys: QueueLayout): Promise<void> {
+  async #repair(draft: Draft, keys: QueueLayout): Promise<void> {
     const entry = await this.#context.router.get(QUEUE_CATALOG + keys.base, { ...CALL, consistency: 'linearizable' })
-    if (entry.found === undefined) await this.enter(keys, 'absent')
+    if (entry.found === undefined && (await exists(draft, keys))) await this.enter(keys, 'absent')
   }
 }
 
