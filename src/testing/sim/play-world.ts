@@ -60,8 +60,13 @@ export function closeRealWorld(): () => void {
 }
 
 function dateWithoutNow(leak: () => never): DateConstructor {
+  // croner's `nextRun` reads the clock even if it is given a time, and then ignores it.
+  const isIgnored = (): boolean => /\.nextRun\b/.test(new Error().stack?.split('\n')[3] ?? '')
   return new Proxy(Date, {
-    construct: (target, message) => (message.length === 0 ? leak() : Reflect.construct(target, message)),
+    construct: (target, message) => {
+      if (message.length > 0) return Reflect.construct(target, message)
+      return isIgnored() ? new target(0) : leak()
+    },
     apply: leak,
     get: (target, name) => (name === 'now' ? leak : Reflect.get(target, name)),
   })
