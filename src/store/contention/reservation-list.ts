@@ -90,6 +90,8 @@ export class ReservationList {
   /** Set during a drain. */
   drainStartedMs: number | undefined
   nextDrainMs = 0
+  /** Until then, open turns are short, because a long one was not used. */
+  nextLongTurnMs = 0
   readonly #readers = new Map<Key, Set<Reservation>>()
   readonly #writers = new Map<Key, Set<Reservation>>()
   readonly #ranged = new Set<Reservation>()
@@ -128,8 +130,9 @@ export class ReservationList {
     return found
   }
 
-  /** Returns a turn in the way that has been granted to a transaction which will run again. */
+  /** For a compare-and-set, returns a turn in its way that has been granted to a transaction which will run again. */
   holderOf(access: Access): Reservation | undefined {
+    if (access.reads.isDisjointFrom(access.writes)) return undefined
     return this.all.find(
       (each) =>
         each.wait === undefined && each.turn?.isReturning === true && !each.isAway && each.blocks(access, false),

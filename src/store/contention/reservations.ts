@@ -50,7 +50,7 @@ import type { Replica } from '../replica/replica.ts'
 import { stepOf } from '../replica/write-barrier.ts'
 import { type Contender, LAST, Reservation, ReservationList, type TurnWait, type Wait } from './reservation-list.ts'
 
-/** Drains take an eighth of the time, as barriers do. */
+/** Drains take an eighth of the time, as barriers do, and so do long open turns that are not used. */
 const GAP_FACTOR = 7
 /** Leaves a request time for its drain on a slow network. */
 const GAP_MS_MAX = 500
@@ -212,12 +212,14 @@ export class Reservations {
       if (wait !== undefined && turn?.isReturning === false && nowMs >= reservation.followsAtMs)
         followHolder(queue, reservation, wait.call, nowMs)
       if (wait !== undefined && queue.isNext(reservation) && this.#isUnlocked(replica, reservation, wait)) {
+        if (nowMs < queue.nextLongTurnMs) reservation.openMs = 0
         this.#grant(reservation, wait)
         actions.push(wait.resume)
       } else if (nowMs >= reservation.untilMs) {
         reservation.isOver = true
         if (wait === undefined) {
           if (!reservation.isAway) queue.lapse(reservation)
+          queue.nextLongTurnMs = Math.max(queue.nextLongTurnMs, nowMs + GAP_FACTOR * reservation.openMs)
         } else if (turn?.isOptional === true) actions.push(wait.resume)
         else {
           if (turn?.isReturning === true) keepPlace(reservation, Math.min(nowMs + AWAY_MS, turn.deadlineMs))

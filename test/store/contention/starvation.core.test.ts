@@ -365,6 +365,38 @@ for (const keys of [['n'], ['n', 'a']])
         assert.ok(runs <= 240 && swaps >= 5, `${runs} runs, ${swaps} swaps`)
       }))
 
+test('failed compare-and-sets that are never retried cost slow transactions little', () =>
+  withShards(1, [], async ({ client: db }) => {
+    const { revision } = await db.put('x', '0')
+    await increment(db)
+    const fail = () => db.txn({ if: [{ key: 'x', revision }], then: [{ op: 'put', key: 'x', value: '5' }] })
+    const caller = async (): Promise<void> => {
+      for (let i = 0; i < 5; i++) await db.transact(slowly(200, 'x'))
+    }
+    await beside(
+      4,
+      () => fail().then(() => sleep(50)),
+      async () => {
+        const tookMs = await durationOf(Promise.all(Array.from({ length: 8 }, caller)))
+        assert.ok(tookMs < 40 * 200 * 1.7, `${tookMs} ms`)
+      },
+    )
+  }))
+
+test('a write that a lock fences does not wait out a slow turn', () =>
+  withShards(1, [], async ({ client: db }) => {
+    const { revision } = await db.put('lock', '')
+    const slow = db.transact(slowly(2_000, 'a'))
+    await sleep(50)
+    await db.put('z', '')
+    await sleep(2_100)
+    const tookMs = await durationOf(
+      db.txn({ if: [{ key: 'lock', revision }], then: [{ op: 'put', key: 'x', value: '' }] }),
+    )
+    assert.ok(tookMs < 200, `${tookMs} ms`)
+    await slow
+  }))
+
 test('snapshots that a stalled store has outwaited all succeed, and leave no view', () =>
   withShards(1, ['m'], async (cluster) => {
     await cluster.client.put('a', '1')
