@@ -7,7 +7,7 @@
  * stored with the index. That list only grows, so neither a rollback nor a service with another schema repeats a pass.
  *
  * A value that the schema replaces outright, as `catch` does, is no finding: newer code may have written it. Nor is the
- * spelling of a time, to which a query adapts. `check` reports both.
+ * spelling of a time, which another language may write at any moment. `check` reports both.
  */
 import type { RequestOptions } from '../../client/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
@@ -115,7 +115,7 @@ async function normalisations(samples: readonly unknown[], index: Index, reread:
 
 function isTime(value: unknown): boolean {
   const [first] = [value].flat()
-  return typeof first === 'string' && /^\d{4}-\d\d-\d\d([T ]|$)/.test(first)
+  return typeof first === 'string' && /^\d{4}-\d\d-\d\d([T ][\d:.,+\-Z ]+)?$/.test(first)
 }
 
 function variantsOf(value: unknown): [kind: string, variant: unknown][] {

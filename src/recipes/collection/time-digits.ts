@@ -20,11 +20,10 @@ function unseenDigits(stored: unknown, seen: unknown): string | undefined {
 export function indexedJson(stored: unknown, seen: unknown): unknown {
   if (Array.isArray(stored) && Array.isArray(seen)) {
     // The schema may sort the elements.
-    const left = new Set(seen.some((element) => element instanceof NonJson) ? stored : [])
+    const left = seen.some((element) => element instanceof NonJson) ? [...stored] : []
     return seen.map((element) => {
-      const origin = left.values().find((each) => new Date(each).toJSON() === jsonOf(element))
-      left.delete(origin)
-      return indexedJson(origin, element)
+      const i = left.findIndex((each) => new Date(each).toJSON() === jsonOf(element))
+      return indexedJson(i < 0 ? undefined : left.splice(i, 1)[0], element)
     })
   }
   const digits = unseenDigits(stored, seen)
@@ -61,9 +60,13 @@ export function withTimeDigits(stored: unknown, before: unknown, next: unknown, 
     }
     position++
   })
+  // An element may have moved to another array.
+  const lostAnywhere = Map.groupBy([...lost.values()].flat(), withoutParents)
   position = 0
-  return mapTimes(next, after, ({ value, seen, key }) => {
-    const times = kept.has(position++) ? [] : (lost.get(key) ?? [])
+  return mapTimes(next, after, (time) => {
+    const { value, seen, key } = time
+    const here = lost.get(key) ?? []
+    const times = kept.has(position++) ? [] : here.length > 0 ? here : (lostAnywhere.get(withoutParents(time)) ?? [])
     if (times.every((old) => unseenDigits(old.value, seen) === undefined)) return value
     if (times.every((old) => old.value === times[0]?.value)) return times[0]?.value
     throw invalidArgument(
@@ -71,6 +74,10 @@ export function withTimeDigits(stored: unknown, before: unknown, next: unknown, 
       'change one element at a time, or read such times as strings',
     )
   })
+}
+
+function withoutParents({ key }: Time): string {
+  return key.replace(/\0.*\0/s, '\0')
 }
 
 /** Copies a record, with a replacement for each time. */

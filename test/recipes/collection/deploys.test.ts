@@ -299,7 +299,7 @@ collectionTest('build and check judge a record as the schema reads it', async ({
 })
 
 for (const [change, field, stored] of [
-  ['lowers its case', z.string().toLowerCase(), 'Ada@x'],
+  ['lowers its case', z.string().toLowerCase(), '2027-03-03 Ada@x'],
   ['trims it', z.string().trim(), 'ada@x '],
   ['gives it a default', z.string().default('none'), undefined],
   ['removes characters', z.string().overwrite((text) => text.replaceAll('-', '')), 'a-da@x'],

@@ -135,7 +135,7 @@ collectionTest('a time without microseconds is no obstacle to a change of its ne
 collectionTest('an indexed array of times keeps its microseconds when the schema sorts it', async ({ db }) => {
   const schema = z.object({ at: z.array(z.coerce.date()).overwrite((all) => all.toSorted((a, b) => +a - +b)) })
   const events = new Collection(db, 'events', { schema, indexes: { at: { fields: ['at'], multiEntry: true } } })
-  const at = ['2027-03-03T10:00:00.123456Z', '2027-03-03T11:00:00.654321Z']
+  const at = ['10:00:00.123456Z', '10:00:00.123456Z', '11:00:00.654321Z'].map((time) => `2027-03-03T${time}`)
   await db.json().put('events/id/1', { at: at.toReversed() })
   await events.update('1', (old) => old)
   assert.deepEqual(await db.json().get('events/id/1'), { at })
@@ -148,4 +148,12 @@ collectionTest('the spelling of a time does not fail the build of a ready index'
   await new Collection(db, 'events').put('1', { team: 'red', at: '2027-03-03T10:00:00.123456+00:00' })
   await events.build()
   assert.equal((await events.check()).invalid.length, 1)
+})
+
+collectionTest('an element keeps its microseconds in another array', async ({ db }) => {
+  const lists = new Collection(db, 'lists', { schema: z.object({ todo: z.array(EVENT), done: z.array(EVENT) }) })
+  const todo = [{ at: '2027-03-03T10:00:00.123456Z' }]
+  await db.json().put('lists/id/1', { todo, done: [] })
+  await lists.update('1', (old) => ({ todo: [], done: old.todo }))
+  assert.deepEqual(await db.json().get('lists/id/1'), { todo: [], done: todo })
 })
