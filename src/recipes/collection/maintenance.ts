@@ -94,6 +94,8 @@ export async function check(
   await walk(catalog, { ...entries, onDone: await counter('entries') }, options)
   const unbuilt: string[] = []
   for (const index of definition.indexes) {
+    // The raw writes may have brought back records from before a change of the schema.
+    if (repairs) await retrying(catalog, options, (request) => catalog.client.del(layout.verifiedOf(index), request()))
     if (index.ready) continue
     if (repairs && pass.isComplete(index))
       await retrying(catalog, options, (next) => catalog.markReady(index, since, next))

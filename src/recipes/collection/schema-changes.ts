@@ -4,7 +4,8 @@
  * A schema is an arbitrary function, and reading every record at each start would cost too much. `build` therefore passes
  * variants of a few records through the schema, and notes which kinds of variant it changes. If one of those kinds is new
  * for the index, it reads all records, and rejects unless they are stored as they read. The kinds that have passed are
- * stored with the index. That list only grows, so neither a rollback nor a service with another schema repeats a pass.
+ * stored with the index. Only `rebuild` clears that list, so neither a rollback nor a service with another schema
+ * repeats a pass.
  *
  * A value that the schema replaces outright, as `catch` does, is no finding: newer code may have written it. Nor is the
  * spelling of a time, which another language may write at any moment. `check` reports both.

@@ -324,6 +324,10 @@ for (const [change, field, stored] of [
     await old.put('0', { email: stored?.replace('x', 'y') })
     await build()
     assert.deepEqual(phases, [])
+    await old.rebuild()
+    await assert.rejects(build(), { reason: 'invalid-record', message: /\["0"\]/ })
+    await users.del('0')
+    await build()
     await users.dropIndex('email')
     assert.deepEqual(
       (await dump(db, 'users/_ix/')).map(([key]) => key),
