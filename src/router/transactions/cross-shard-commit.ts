@@ -81,7 +81,9 @@ export async function commitCrossShard(context: RoutingContext, commit: CrossSha
     const isConflict = results === undefined && result.kind === 'refused' && result.result.kind === 'conflict'
     // An earlier run of the caller may have taken turns in all partitions.
     if (!isConflict || !turns.isReturning) turns.release(options.turn?.ageMs ? partitions : undefined)
-    else if (outdated === undefined) await turns.take(partitions, primary, attemptMs)
+    // A turn on one contended key would leave the next run to lose on another.
+    else if (outdated === undefined || awaited.length < contended.length)
+      await turns.take(partitions, primary, attemptMs)
     if (results !== undefined || result.kind === 'remembered') return { results: results ?? [], isDeduplicated: true }
     if (result.kind === 'refused') throw rejectionOf(inRequest(result.result, commit), result.shard)
     const message = `nothing was written after ${attempts} attempts: ${result.reason}`

@@ -245,6 +245,35 @@ test('a slow call gets a turn again once single writes have stopped overtaking i
     await puts
   }))
 
+test('a slow call gets its turn on each of its contended keys', () =>
+  withShards(1, ['m'], async (cluster) => {
+    const { client: db } = cluster
+    const other = newClient(cluster, 1, false)
+    const bump = (key: string) => other.transact((tx) => tx.get(key).then(() => tx.put(key, '')))
+    const run = (during: () => Promise<unknown>) => async (tx: Tx) => {
+      await tx.getMany(['a', 'x'])
+      await during()
+      for (const key of ['a', 'x']) tx.put(key, '')
+    }
+    for (const key of ['a', 'x'])
+      await assert.rejects(
+        db.transact(
+          run(() => db.put(key, '')),
+          { attempts: 1 },
+        ),
+        { code: 'TRANSACTION_CONFLICT' },
+      )
+    await beside(
+      2,
+      (i) => bump(i === 0 ? 'a' : 'x'),
+      () =>
+        db.transact(
+          run(() => sleep(200)),
+          { attempts: 2 },
+        ),
+    )
+  }))
+
 test('calls with a single attempt respect the turn of a slow one', () =>
   withShards(3, [], ({ client: db }) =>
     beside(

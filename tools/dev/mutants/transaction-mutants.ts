@@ -94,6 +94,14 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     breaks: 'a queue of transactions does not starve a compare-and-set loop',
   },
   {
+    id: 'take a turn on only one of the contended keys',
+    area: 'transactions',
+    file: 'src/router/transactions/cross-shard-commit.ts',
+    before: ' || awaited.length < contended.length',
+    after: '',
+    breaks: 'fast transactions do not starve a slow one',
+  },
+  {
     id: 'vacate the place of a turn whose wait has timed out',
     area: 'transactions',
     file: 'src/store/contention/reservations.ts',
