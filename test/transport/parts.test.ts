@@ -38,7 +38,12 @@ describe('frame', () => {
   const entry = fc.oneof(
     fc.tuple(fc.constant(ITEM), fc.uint8Array()),
     fc.tuple(fc.constant(REQUEST_ENTRY), uint, uint, fc.uint8Array({ maxLength: 300 })),
-    fc.tuple(fc.constant(REPLY), uint, fc.uint8Array({ maxLength: 70_000, size: 'max' })),
+    // The id 0 marks a watermark.
+    fc.tuple(
+      fc.constant(REPLY),
+      uint.filter((id) => id > 0),
+      fc.uint8Array({ maxLength: 70_000, size: 'max' }),
+    ),
     fc.tuple(fc.constant(FRAGMENT_FIRST), fc.nat(2), uint, uint, uint, fc.uint8Array()),
     fc.tuple(fc.constant(FRAGMENT_NEXT), fc.nat(2), uint, uint, fc.uint8Array()),
     fc.tuple(fc.constant(PROBE)),
