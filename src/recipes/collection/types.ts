@@ -13,9 +13,20 @@ export type FieldPath<Value, Depth extends readonly unknown[] = [], Leaf = Field
       ? never
       : {
           [Name in keyof Value & string]-?:
-            | (unknown extends Value[Name] ? Name : [Extract<Value[Name], Leaf>] extends [never] ? never : Name)
+            | (unknown extends Value[Name]
+                ? Name
+                : [Extract<Coerced<Value[Name]>, Leaf>] extends [never]
+                  ? never
+                  : Name)
             | `${Name}.${FieldPath<Value[Name], [...Depth, unknown], Leaf>}`
         }[keyof Value & string]
+
+/** The input of a schema that coerces the elements of an array. */
+type Coerced<Field> = Field extends readonly (infer Element)[]
+  ? unknown extends Element
+    ? FieldValue[]
+    : Field
+  : Field
 
 /** A query of a multi-entry index takes one element. */
 type ValuesOf<Field> = unknown extends Field
