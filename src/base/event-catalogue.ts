@@ -78,7 +78,7 @@ export const EVENT_CATALOGUE = {
   leaders_missing: row(
     'process',
     'warn',
-    'Replicas on this store had no leader in two samples ten seconds apart, usually because their shards have no quorum.',
+    'Replicas on this store had no leader in two samples ten seconds apart, usually because their shards have no quorum. Repeated if their number grows.',
     { replicas: 'number' },
   ),
   leaders_restored: row('process', 'info', 'After `leaders_missing`, every replica on this store has a leader again.'),

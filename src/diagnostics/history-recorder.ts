@@ -41,8 +41,6 @@ export const MARKS: readonly EventType[] = [
 
 const STEPS_MAX = 2_000
 const MARKS_MAX = 5_000
-/** A single sample may fall within an election. */
-const LEADERLESS_SAMPLES_MIN = 2
 
 const querySchema = z.object({
   fromMs: z.number().min(0),
@@ -72,8 +70,9 @@ export class HistoryRecorder {
   #timer: Timer | undefined
   #takenMs: number
   #isBroken = false
-  /** The number of consecutive samples in which a replica had no leader. */
-  #leaderlessSamples = 0
+  /** The replicas without a leader in the previous sample, and how many of them an event has reported. */
+  #leaderless = 0
+  #reportedLeaderless = 0
   readonly #writes = new SerialQueue()
 
   private constructor(options: HistoryRecorderOptions, figures: MetricHistory, marks: EventHistory) {
@@ -143,9 +142,12 @@ export class HistoryRecorder {
   /** Only a leader emits `quorum_lost`, so that event is absent if the leader is among the stores that failed. */
   #reportLeaderless(replicas: number): void {
     const { events } = this.#options
-    if (replicas === 0 && this.#leaderlessSamples >= LEADERLESS_SAMPLES_MIN) events.emit({ type: 'leaders_restored' })
-    this.#leaderlessSamples = replicas === 0 ? 0 : this.#leaderlessSamples + 1
-    if (this.#leaderlessSamples === LEADERLESS_SAMPLES_MIN) events.emit({ type: 'leaders_missing', data: { replicas } })
+    // A single sample may fall within an election.
+    const hasGrown = Math.min(replicas, this.#leaderless) > this.#reportedLeaderless
+    if (hasGrown) events.emit({ type: 'leaders_missing', data: { replicas } })
+    else if (replicas === 0 && this.#reportedLeaderless > 0) events.emit({ type: 'leaders_restored' })
+    this.#reportedLeaderless = hasGrown ? replicas : Math.min(replicas, this.#reportedLeaderless)
+    this.#leaderless = replicas
   }
 
   #take(): void {

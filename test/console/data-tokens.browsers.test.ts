@@ -49,7 +49,7 @@ test('the Data page follows the rights of a token, and keeps a draft for the nex
   await page.getByRole('button', { name: 'app/id/1 old' }).click()
   await page.getByText('This token cannot tell whether app is a collection').waitFor()
   await click('app/')
-  await page.getByRole('alert').getByText('PERMISSION_DENIED').waitFor()
+  await page.getByText('This token can list only these prefixes').waitFor()
   assert.equal(await page.locator('.keylist li').count(), 0)
 
   await click('Edit')

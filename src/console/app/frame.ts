@@ -9,8 +9,8 @@ import { clusterHealth, type Health } from '../api/cluster.ts'
 import type { Access, Status } from '../api/shapes.ts'
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
 import { Painter } from '../dom/patch.ts'
-import { shown } from '../parts/components.ts'
-import { keyText, utf8Bytes, visible } from '../parts/kv/keys.ts'
+import { keyNode, shown } from '../parts/components.ts'
+import { visible } from '../parts/kv/keys.ts'
 import type { World } from '../world.ts'
 import { type ClusterState, clusterState } from './cluster-state.ts'
 import { confineDoubleClicks, Dialogs } from './dialogs.ts'
@@ -105,6 +105,7 @@ export class Frame {
       },
       endpoint: new URL('.', location.href).href.slice(0, -1),
       redraw,
+      refreshSoon: () => this.#refreshScheduler?.refreshSoon(),
       navigate: (target) => {
         location.hash = target
       },
@@ -124,7 +125,7 @@ export class Frame {
       keys: new Map([
         ['?', () => this.#dialogs.show(helpDialog(this.#allowedSections))],
         ['t', () => this.#showToast(`Colours: ${nextTheme(world)}`)],
-        ['r', () => this.#refreshScheduler?.refreshWithin(0)],
+        ['r', () => this.#refreshScheduler?.refreshNow()],
       ]),
       nowMs: () => world.nowMs(),
       areOff: () => !this.#dialogs.isEmpty,
@@ -369,7 +370,7 @@ function rightsOf({ name, role, prefixes }: Access): Child {
     'section.rights',
     { 'aria-label': 'Token' },
     h('p.muted', 'Token ', h('b', visible(name)), `, role ${role}`, prefixes.length > 0 && ', for these prefixes:'),
-    prefixes.map((prefix) => h('a', { href: link('data', '', { prefix }) }, h('code', keyText(utf8Bytes(prefix))))),
+    prefixes.map((prefix) => h('a', { href: link('data', '', { prefix }) }, keyNode(prefix))),
   )
 }
 

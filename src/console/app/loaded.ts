@@ -119,6 +119,6 @@ export class Loaded<Value> {
 }
 
 /** A transient failure says nothing about the resource itself. */
-function isTransient({ status }: Failure): boolean {
+export function isTransient({ status }: Failure): boolean {
   return status === 0 || status === 429 || status >= 500
 }

@@ -22,6 +22,8 @@ export interface Context {
   /** The gateway's origin, for displayed command lines. */
   readonly endpoint: string
   redraw(): void
+  /** Refreshes the page as soon as the pace of refreshes allows. */
+  refreshSoon(): void
   /** Navigates to a link. */
   navigate(link: string): void
   /** Replaces the URL without reopening the view. */

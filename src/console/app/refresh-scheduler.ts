@@ -1,6 +1,6 @@
 /**
  * Schedules refreshes: shortly after a cluster event, and periodically because not every change has an event. Pauses
- * while the tab is hidden.
+ * while the tab is hidden. A cooldown follows each refresh, which only the user or a broken stream can end early.
  */
 import type { Client } from '../api/client.ts'
 import { follow, type StreamState } from '../api/stream.ts'
@@ -33,7 +33,7 @@ export class RefreshScheduler {
   #isRefreshing = false
   #isStopped = false
   #isRefreshQueued = false
-  #lastMs = 0
+  #isCooledDown = false
   #pollMs = POLL_MS
   #mayFollow = false
 
@@ -45,18 +45,18 @@ export class RefreshScheduler {
       if (!this.#mayFollow || this.#isStopped || document.hidden) return undefined
       return follow(client, world, 'events?format=sse&level=info', {
         take: (messages) => {
-          if (messages.some(({ type }) => !REQUEST_EVENTS.has(type))) this.refreshWithin(AFTER_EVENT_MS)
+          if (messages.some(({ type }) => !REQUEST_EVENTS.has(type))) this.refreshSoon()
         },
         state: (state) => {
           // A broken stream is the first sign that the store has died.
-          if (this.state === 'live' && state !== 'live') this.refreshWithin(AFTER_EVENT_MS)
+          if (this.state === 'live' && state !== 'live') this.refreshNow()
           this.state = state
           changed()
         },
       })
     }
     document.addEventListener('visibilitychange', this.#visible)
-    this.refreshWithin(0)
+    this.refreshNow()
   }
 
   /** Only polling is used until this is called, because events require the admin role. */
@@ -72,26 +72,27 @@ export class RefreshScheduler {
     document.removeEventListener('visibilitychange', this.#visible)
   }
 
-  refreshWithin(delayMs: number): void {
-    if (this.#isStopped) return
-    if (this.#isRefreshing) {
-      this.#isRefreshQueued = true
-      return
-    }
-    const sinceLastMs = this.#world.nowMs() - this.#lastMs
-    this.#schedule(delayMs === 0 ? 0 : Math.max(delayMs, INTERVAL_MS_MIN - sinceLastMs))
+  refreshNow(): void {
+    this.#isRefreshQueued = true
+    if (!this.#isRefreshing) this.#schedule(0)
+  }
+
+  /** Any number of calls lead to one refresh, after the cooldown. */
+  refreshSoon(): void {
+    if (this.#isCooledDown && !this.#isRefreshQueued) this.#schedule(AFTER_EVENT_MS)
+    this.#isRefreshQueued = true
   }
 
   /** Browsers limit connections per host across all tabs, so a hidden tab closes its stream. */
   readonly #visible = (): void => {
     this.#stopFollowing?.()
     this.#stopFollowing = this.#follow()
-    if (!document.hidden) this.refreshWithin(0)
+    if (!document.hidden) this.refreshNow()
   }
 
-  #schedule(delayMs: number): void {
+  #schedule(delayMs: number, next = (): void => void this.#run()): void {
     this.#cancelNext?.()
-    this.#cancelNext = this.#world.after(delayMs, () => void this.#run())
+    if (!this.#isStopped) this.#cancelNext = this.#world.after(delayMs, next)
   }
 
   async #run(): Promise<void> {
@@ -99,14 +100,18 @@ export class RefreshScheduler {
     if (document.hidden) return
     this.#isRefreshing = true
     this.#isRefreshQueued = false
-    this.#lastMs = this.#world.nowMs()
+    this.#isCooledDown = false
+    const startMs = this.#world.nowMs()
     try {
       this.#pollMs = (await this.#refresh()) ? BUSY_MS : POLL_MS
     } finally {
       this.#isRefreshing = false
     }
-    if (this.#isStopped) return
-    const cooldownMs = Math.min(COOLDOWN_MS_MAX, COOLDOWN_FACTOR * (this.#world.nowMs() - this.#lastMs))
-    this.#schedule(Math.max(cooldownMs, this.#isRefreshQueued ? INTERVAL_MS_MIN : this.#pollMs))
+    const tookMs = this.#world.nowMs() - startMs
+    const cooldownMs = Math.max(INTERVAL_MS_MIN, Math.min(COOLDOWN_MS_MAX, COOLDOWN_FACTOR * tookMs))
+    this.#schedule(cooldownMs, () => {
+      this.#isCooledDown = true
+      this.#schedule(this.#isRefreshQueued ? 0 : Math.max(0, this.#pollMs - cooldownMs))
+    })
   }
 }

@@ -7,7 +7,7 @@ import type { Loaded } from '../app/loaded.ts'
 import { link } from '../app/route.ts'
 import { type Child, h, type Properties, type VirtualNode } from '../dom/node.ts'
 import { ago, clockTime, span } from './format.ts'
-import { visible } from './kv/keys.ts'
+import { keyText, utf8Bytes, visible } from './kv/keys.ts'
 
 export function heading(title: Child, ...controls: readonly Child[]): VirtualNode {
   return h('header.head', h('h1', title), h('div.beside', controls))
@@ -127,6 +127,11 @@ const OPERATOR_TONES: Readonly<Record<Operator['state'], string>> = {
 
 export function operatorState(state: Operator['state']): VirtualNode {
   return badge(state, OPERATOR_TONES[state])
+}
+
+/** A key, or a name that is part of one. */
+export function keyNode(key: Uint8Array | string): VirtualNode {
+  return h('code', keyText(typeof key === 'string' ? utf8Bytes(key) : key))
 }
 
 export function badge(label: string, tone: string): VirtualNode {

@@ -8,10 +8,21 @@ import { asFailure, type Client, type Failure } from '../api/client.ts'
 import type { OpenSnapshots } from '../api/shapes.ts'
 import { Loaded } from '../app/loaded.ts'
 import type { Context, Page } from '../app/page.ts'
+import { mayList, mayWrite } from '../app/rights.ts'
 import { link, type Route } from '../app/route.ts'
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
 import { CollectionView } from '../parts/collection/collection-view.ts'
-import { button, card, choices, heading, missingNotice, shown, storeLink, textOf } from '../parts/components.ts'
+import {
+  button,
+  card,
+  choices,
+  heading,
+  keyNode,
+  missingNotice,
+  shown,
+  storeLink,
+  textOf,
+} from '../parts/components.ts'
 import { span } from '../parts/format.ts'
 import { LiveChanges } from '../parts/kv/changes.ts'
 import { KeyList } from '../parts/kv/key-list.ts'
@@ -72,7 +83,7 @@ class DataPage implements Page {
 
   constructor(context: Context, { query }: Route) {
     this.#context = context
-    this.#changes = new LiveChanges(context, () => void this.refresh())
+    this.#changes = new LiveChanges(context)
     this.#snapshots = new OpenSnapshotList(context)
     this.#typed = query.get('prefix') ?? ''
     this.#isReversed = query.get('reverse') === 'true'
@@ -97,12 +108,14 @@ class DataPage implements Page {
   }
 
   async refresh(): Promise<void> {
-    void this.#scope.browser.refresh()
     await Promise.all([this.#refreshList(), this.#panel?.refresh(), this.#snapshots.refresh()])
   }
 
   async #refreshList(): Promise<void> {
     const scope = this.#scope
+    if (!mayList(this.#context.access, scope.prefix)) return
+    // A count can take many seconds, and paces itself.
+    void scope.browser.refresh()
     if (scope.open !== undefined) {
       await Promise.all([scope.open.listing.refresh(), this.#identify(scope)])
       return
@@ -211,12 +224,15 @@ class DataPage implements Page {
     const all = (Object.keys(KINDS) as Kind[]).filter((each) => each === kind || kinds.includes(each))
     const options = all.map((value) => ({ value, label: KINDS[value].label }))
     const isRecord = kind === 'collection'
+    const { access } = this.#context
+    const list = mayList(access, prefix) ? open?.listing.render() : this.#allowedPrefixes()
     return [
       heading(
         'Data',
         this.#form(),
         this.#changes.toggle(prefix),
         kind !== 'queue' &&
+          mayWrite(access) &&
           button(isRecord ? 'New record' : 'New key', () => this.#create(isRecord), { disabled: !open }),
       ),
       browser.render(
@@ -227,11 +243,21 @@ class DataPage implements Page {
       h(
         'div.split',
         { key: 'split', class: kind },
-        card(undefined, open?.listing.render() ?? h('p.loading', { role: 'status' }, 'Loading …')),
+        card(undefined, list ?? h('p.loading', { role: 'status' }, 'Loading …')),
         this.#panel !== undefined && card(undefined, this.#panel.render()),
       ),
       this.#changes.render(),
       kind === 'keys' && this.#snapshots.render(),
+    ]
+  }
+
+  #allowedPrefixes(): Child {
+    const links = this.#context.access.prefixes.map((prefix) =>
+      button(keyNode(prefix), () => this.#browse(prefix), { class: 'prefix' }),
+    )
+    return [
+      h('p', 'This token can list only these prefixes:'),
+      h('div.row.prefixes', { role: 'group', 'aria-label': 'Allowed prefixes' }, links),
     ]
   }
 

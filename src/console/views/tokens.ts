@@ -5,9 +5,9 @@ import type { Context, Page } from '../app/page.ts'
 import { type Child, h } from '../dom/node.ts'
 import { type Action, act, type Plan } from '../parts/actions/action.ts'
 import type { Values } from '../parts/actions/fields.ts'
-import { badge, button, card, heading, shown } from '../parts/components.ts'
+import { badge, button, card, heading, keyNode, shown } from '../parts/components.ts'
 import { clockSecond, rate } from '../parts/format.ts'
-import { keyText, utf8Bytes, visible } from '../parts/kv/keys.ts'
+import { visible } from '../parts/kv/keys.ts'
 import { type Column, table } from '../parts/table.ts'
 
 interface Changed extends Token {
@@ -107,7 +107,7 @@ function revocation(name: string): Action {
 }
 
 function scopeOf({ prefixes }: Token): Child {
-  return prefixes.length === 0 ? 'all keys' : prefixes.map((prefix) => [h('code', keyText(utf8Bytes(prefix))), ' '])
+  return prefixes.length === 0 ? 'all keys' : prefixes.map((prefix) => [keyNode(prefix), ' '])
 }
 
 function unreachedNotice({ unreached }: Changed): Child {

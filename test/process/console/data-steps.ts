@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { connect } from '../../../src/index.ts'
 import { picture, type Viewer } from '../../support/browser.ts'
 import { closeOutcome, type Story } from '../../support/gateway/console-story.ts'
-import { answering, keyRoute } from './data-page.ts'
+import { keyRoute } from './data-page.ts'
 
 export function dataSteps({ cluster, viewer, step, visit }: Story): void {
   step('gives the key list the whole width until a key is chosen', async ({ page }) => {
@@ -36,18 +36,15 @@ export function dataSteps({ cluster, viewer, step, visit }: Story): void {
     await page.getByRole('button', { name: 'Text' }).click()
     await page.getByRole('button', { name: 'Edit' }).click()
     await page.getByLabel('New value').fill('figs')
-    await cluster().http('s2', { method: 'PUT', path: '/kv/fruit/7', body: 'of somebody else' })
     await page.getByRole('button', { name: 'Save' }).click()
     const dialog = page.getByRole('dialog')
     await dialog.getByText('flotilla put --if-revision').waitFor()
+    await cluster().http('s2', { method: 'PUT', path: '/kv/fruit/7', body: 'of somebody else' })
     await dialog.getByRole('button', { name: 'Save', exact: true }).click()
     await dialog.getByText('PRECONDITION_FAILED').waitFor()
     await page.keyboard.press('Escape')
-    await answering(page, true, () => page.getByRole('button', { name: 'Discard' }).click())
-    await page.getByLabel('Value').getByText('of somebody else').waitFor()
-    await page.getByRole('button', { name: 'Edit' }).click()
-    await page.getByLabel('New value').fill('figs')
-    await page.getByRole('button', { name: 'Save' }).click()
+    await page.getByLabel('Value', { exact: true }).getByText('of somebody else').waitFor()
+    await page.getByRole('button', { name: 'Overwrite revision' }).click()
     await dialog.getByRole('button', { name: 'Save', exact: true }).click()
     await dialog.getByText('Done.').waitFor()
     await closeOutcome(dialog)

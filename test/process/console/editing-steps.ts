@@ -49,6 +49,8 @@ export function editingSteps(story: Story): void {
     await open('note/lines', '\ufeffone\r\ntwo\nth\0ree\rfour\r\n')
     await editWord(page, 'two', 'a\nb')
     await page.getByText('Line breaks: CRLF and LF and CR').waitFor()
+    // The next character is the only LF.
+    for (const key of ['ArrowLeft', 'ArrowRight', 'Delete', 'ControlOrMeta+Z']) await page.keyboard.press(key)
     await perform(page, 'Save')
     assert.equal(await stored('note/lines'), '\ufeffone\r\na\r\nb\nth\0ree\rfour\r\n')
   })

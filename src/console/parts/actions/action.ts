@@ -6,10 +6,11 @@ import { asFailure, type Failure } from '../../api/client.ts'
 import type { Operator } from '../../api/shapes.ts'
 import type { Dialog } from '../../app/dialogs.ts'
 import type { Context } from '../../app/page.ts'
+import { mayWrite } from '../../app/rights.ts'
 import { type Child, h, type VirtualNode } from '../../dom/node.ts'
 import { operatorPreview, operatorProgress } from '../cluster/operators.ts'
 import { button, failureNotice } from '../components.ts'
-import { commandLine, curlLine } from './command.ts'
+import { commandLine, curlLine, piped } from './command.ts'
 import { type Field, fieldNode, type Values } from './fields.ts'
 
 export interface Plan {
@@ -20,8 +21,8 @@ export interface Plan {
   readonly headers?: Readonly<Record<string, string>>
   /** The arguments after `flotilla`. Absent if the CLI has no equivalent. */
   readonly command?: readonly string[]
-  /** A file redirected to the command's standard input. */
-  readonly input?: string
+  /** The command's standard input: a file, a short text, or a description of what the user must supply. */
+  readonly input?: { readonly file?: string; readonly text?: string; readonly omitted?: string } | undefined
   /** Without `command`, further arguments of curl. */
   readonly curl?: readonly string[]
 }
@@ -37,6 +38,8 @@ export interface Action {
   plan(values: Values): Plan | string
   /** Renders a local preview. If absent, the request is sent with `dry_run=true`. */
   dryRun?(values: Values): Child
+  /** Runs just before the request, and prevents it by rejecting with Failure. */
+  check?(): Promise<void>
   /** Returns whether a dry-run response means that no change is needed. */
   isNothing?(response: unknown): boolean
   /** Renders a dry-run response. By default it is shown as operators. */
@@ -93,7 +96,7 @@ class ActionDialog implements Dialog {
   }
 
   #plan(): Plan | string {
-    return this.#context.access.role === 'read' ? 'This token can only read.' : this.#action.plan(this.#values)
+    return mayWrite(this.#context.access) ? this.#action.plan(this.#values) : 'This token can only read.'
   }
 
   async #try(): Promise<void> {
@@ -126,6 +129,7 @@ class ActionDialog implements Dialog {
     this.#phase = 'doing'
     this.#failure = undefined
     try {
+      await this.#action.check?.()
       const response = await this.#context.client.json<unknown>(plan.path, requestOf(plan))
       this.#phase = 'done'
       this.#response = response
@@ -179,7 +183,7 @@ class ActionDialog implements Dialog {
         ),
       h('div.would', h('h3', 'Preview'), this.#preview(missing)),
       this.#failure !== undefined && failureNotice(this.#failure),
-      typeof plan !== 'string' && commandNode(lineOf(plan, this.#context.endpoint), this.#context),
+      typeof plan !== 'string' && commandNode(plan, this.#context),
       h(
         'footer',
         button('Cancel', () => this.#context.dialogs.close(this), {
@@ -254,7 +258,9 @@ function isOperator(response: unknown): response is Operator {
 }
 
 function lineOf({ command, input, curl, method, path }: Plan, endpoint: string): string {
-  return command === undefined ? curlLine(method, `${endpoint}/${path}`, curl) : commandLine(command, endpoint, input)
+  const line =
+    command === undefined ? curlLine(method, `${endpoint}/${path}`, curl) : commandLine(command, endpoint, input?.file)
+  return input?.text === undefined ? line : piped(input.text, line)
 }
 
 /** Wraps each word in a span, so that lines do not break at the hyphens of an option. */
@@ -262,11 +268,14 @@ function wordSpans(command: string): Child {
   return command.split(' ').map((word, position) => [position > 0 && ' ', h('span', word)])
 }
 
-function commandNode(command: string, context: Context): VirtualNode {
+function commandNode(plan: Plan, context: Context): VirtualNode {
+  const command = lineOf(plan, context.endpoint)
+  const omitted = plan.input?.omitted
   return h(
     'div.command',
     h('h3', 'Equivalent command'),
     h('div', h('code', wordSpans(command)), copyButton(command, context)),
+    omitted !== undefined && h('p.muted', `It reads ${omitted} from standard input.`),
   )
 }
 

@@ -14,6 +14,11 @@ export function commandLine(args: readonly string[], endpoint: string, input?: s
   return input === undefined ? line : `${line} < ${quoted(input)}`
 }
 
+/** Passes `text` to a command's standard input. */
+export function piped(text: string, line: string): string {
+  return `printf %s ${quoted(text)} | ${line}`
+}
+
 /** Prepends `--` if an argument starts with a dash. A lone dash means standard input. */
 export function separated(args: readonly string[]): string[] {
   return args.some((word) => word.startsWith('-') && word !== '-') ? [SEPARATOR, ...args] : [...args]

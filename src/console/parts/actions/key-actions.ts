@@ -1,14 +1,16 @@
 /**
  * Actions on keys. Each is conditional, so that it cannot overwrite a concurrent write. A record is written through its
- * collection, which maintains the indexes.
+ * collection, which maintains the indexes. A raw write that could damage a collection must be chosen explicitly.
  */
 import { type Child, h } from '../../dom/node.ts'
 import { recordBody } from '../collection/requests.ts'
+import { keyNode } from '../components.ts'
 import { bytes as size, span } from '../format.ts'
 import { keyPath, keyText, utf8Bytes, utf8Text, visible } from '../kv/keys.ts'
 import type { Owner, RecordName } from '../kv/owner.ts'
 import type { Action, Plan } from './action.ts'
 import { keyArgument, separated } from './command.ts'
+import type { Field, Values } from './fields.ts'
 
 /** Longer values are passed on standard input in the displayed command. */
 const ARGUMENT_CHARS_MAX = 200
@@ -45,7 +47,7 @@ export function saveAction(
     title: `Save the ${owner?.kind === 'record' ? 'record' : 'value'}`,
     about: ['Stores ', sourceNode(content), ' as ', targetNode(target), ', and keeps any TTL.'],
     verb: 'Save',
-    plan: () => plan,
+    ...guarded(owner, plan),
     dryRun: () =>
       preview(
         target,
@@ -73,7 +75,7 @@ export function createAction(target: Target, content: Content, ttl?: number): Ac
     title: `Create the ${nounOf(target)}`,
     about: ['Stores ', sourceNode(content), ' as ', targetNode(target), '.'],
     verb: 'Create',
-    plan: () => plan,
+    ...guarded(owner, plan),
     dryRun: () =>
       preview(
         target,
@@ -92,7 +94,8 @@ export function deleteAction(target: Target, revision: number): Action {
     about: ['Deletes ', targetNode(target), '.'],
     verb: 'Delete',
     isDangerous: true,
-    plan: () =>
+    ...guarded(
+      owner,
       owner?.kind === 'record'
         ? recordPlan('del', owner, { ifRevision: revision })
         : {
@@ -101,15 +104,36 @@ export function deleteAction(target: Target, revision: number): Action {
             headers: { 'If-Match': `"${revision}"` },
             command: ['del', '--if-revision', String(revision), ...flags, ...separated([word])],
           },
+    ),
     dryRun: () => preview(target, `The ${nounOf(target)} will be deleted`, `it still has revision ${revision}`),
   }
+}
+
+function guarded(owner: Owner | undefined, plan: Plan | string): Pick<Action, 'fields' | 'plan'> {
+  if (owner === undefined || owner.kind === 'record') return { plan: () => plan }
+  const name = keyText(owner.collection)
+  const [risk, consent] =
+    owner.kind === 'index'
+      ? [`This can break the indexes of ${name}.`, 'Yes, I will repair the indexes']
+      : [
+          `If ${name} is a collection, this breaks its indexes. A token that covers ${name}/ can tell.`,
+          'Yes, this is not a record',
+        ]
+  const options = [
+    ['', 'No'],
+    ['yes', consent],
+  ] as const
+  const field: Field = { name: 'raw', label: 'Write the raw key', kind: 'choice', initial: '', options }
+  return { fields: [field], plan: ({ raw }: Values) => (raw === 'yes' ? plan : risk) }
 }
 
 function recordPlan(route: string, record: RecordName, options: object, value?: Uint8Array): Plan | string {
   const body = recordBody(record, options, value)
   if (body === undefined) return 'A record of a collection must be valid JSON.'
   const bytes = utf8Bytes(body)
-  return { method: 'POST', path: `collections/${route}`, bytes, curl: ['--json', argumentOf(bytes) ?? '@-'] }
+  const argument = argumentOf(bytes)
+  const input = argument === undefined ? { omitted: 'the body of the request' } : undefined
+  return { method: 'POST', path: `collections/${route}`, bytes, curl: ['--json', argument ?? '@-'], input }
 }
 
 function preview({ owner }: Target, description: string, when: string, content?: Content): Child {
@@ -125,7 +149,7 @@ function preview({ owner }: Target, description: string, when: string, content?:
 /** Explains how a raw write of the key could damage a collection. */
 export function ownerWarning(owner: Owner | undefined): Child {
   if (owner === undefined || owner.kind === 'record') return null
-  const name = h('code', keyText(owner.collection))
+  const name = keyNode(owner.collection)
   return h(
     'p.notice.warn',
     owner.kind === 'index'
@@ -143,9 +167,8 @@ function sourceNode({ name }: Content): Child {
 }
 
 function targetNode({ key, owner }: Target): Child {
-  if (owner?.kind !== 'record') return ['the key ', h('code', keyText(key))]
-  const [id, collection] = [utf8Bytes(owner.id), owner.collection].map((bytes) => h('code', keyText(bytes)))
-  return ['the record ', id, ' of the collection ', collection]
+  if (owner?.kind !== 'record') return ['the key ', keyNode(key)]
+  return ['the record ', keyNode(owner.id), ' of the collection ', keyNode(owner.collection)]
 }
 
 function putCommand(
@@ -156,7 +179,9 @@ function putCommand(
   const { word, flags } = keyArgument(key)
   const value = name === undefined ? argumentOf(bytes) : undefined
   const command = ['put', ...conditions, ...flags, ...separated([word, value ?? '-'])]
-  return name === undefined ? { command } : { command, input: visible(name) }
+  if (name !== undefined) return { command, input: { file: visible(name) } }
+  if (value === undefined) return { command, input: { omitted: 'the value' } }
+  return value === '-' ? { command, input: { text: value } } : { command }
 }
 
 /** Returns undefined unless a command line can show the bytes as they are. */

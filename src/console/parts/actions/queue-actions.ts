@@ -1,6 +1,6 @@
 /** Actions on a queue and on its jobs. */
 import { type Child, h } from '../../dom/node.ts'
-import { keyText, utf8Bytes } from '../kv/keys.ts'
+import { keyNode } from '../components.ts'
 import type { Action } from './action.ts'
 import { separated } from './command.ts'
 
@@ -14,7 +14,7 @@ export function switchAction(queue: string, operation: keyof typeof SWITCHES): A
   const command = ['queue', operation, ...separated([queue])]
   return {
     title: `${verb} the queue`,
-    about: [`${verb}s the queue `, nameNode(queue), '.'],
+    about: [`${verb}s the queue `, keyNode(queue), '.'],
     verb,
     plan: () => ({ method: 'POST', path: `queues/${operation}`, json: { queue }, command }),
     dryRun: () => h('p', effect),
@@ -24,7 +24,7 @@ export function switchAction(queue: string, operation: keyof typeof SWITCHES): A
 export function retryAction(queue: string, id: string): Action {
   return {
     title: 'Retry the job',
-    about: ['Retries the job ', nameNode(id), ' of the queue ', nameNode(queue), '.'],
+    about: ['Retries the job ', keyNode(id), ' of the queue ', keyNode(queue), '.'],
     verb: 'Retry',
     plan: () => ({
       method: 'POST',
@@ -40,7 +40,7 @@ export function retryAction(queue: string, id: string): Action {
 export function removeAction(queue: string, id: string): Action {
   return {
     title: 'Remove the job',
-    about: ['Removes the job ', nameNode(id), ' from the queue ', nameNode(queue), '.'],
+    about: ['Removes the job ', keyNode(id), ' from the queue ', keyNode(queue), '.'],
     verb: 'Remove',
     isDangerous: true,
     plan: () => ({
@@ -57,8 +57,4 @@ export function removeAction(queue: string, id: string): Action {
 
 function unchanged(reason: string): Child {
   return h('p.notice.warn', `Nothing was changed, because the job ${reason}.`)
-}
-
-function nameNode(name: string): Child {
-  return h('code', keyText(utf8Bytes(name)))
 }

@@ -5,8 +5,8 @@ import type { Change } from '../../api/shapes.ts'
 import { follow, type StreamedMessage, type StreamState } from '../../api/stream.ts'
 import type { Context } from '../../app/page.ts'
 import { type Child, h, type VirtualNode } from '../../dom/node.ts'
-import { badge, button, card, failureNotice, timestampNode } from '../components.ts'
-import { documentBytes, keyText, percentText, utf8Bytes } from './keys.ts'
+import { badge, button, card, failureNotice, keyNode, timestampNode } from '../components.ts'
+import { documentBytes, percentText, utf8Bytes } from './keys.ts'
 import { previewOf } from './value-text.ts'
 
 const SHOWN_MAX = 50
@@ -26,17 +26,14 @@ const STATES: Readonly<Record<StreamState, string>> = {
 
 export class LiveChanges {
   readonly #context: Context
-  /** Called when changes arrive. */
-  readonly #changed: () => void
   #stop: (() => void) | undefined
   #state: StreamState = 'connecting'
   #refusal: Failure | undefined
   #seen: readonly Seen[] = []
   #prefix = ''
 
-  constructor(context: Context, changed: () => void) {
+  constructor(context: Context) {
     this.#context = context
-    this.#changed = changed
   }
 
   /** Renders the start/stop button. */
@@ -103,7 +100,7 @@ export class LiveChanges {
     })
     if (received.length === 0) return
     this.#seen = [...received.reverse(), ...this.#seen].slice(0, SHOWN_MAX)
-    this.#changed()
+    this.#context.refreshSoon()
     this.#context.redraw()
   }
 }
@@ -117,7 +114,7 @@ function row({ id, type, ts, change }: Seen, nowMs: number): VirtualNode {
     h('span.type', badge(type, type === 'put' ? 'plain' : 'idle')),
     h(
       'span.what',
-      h('code', keyText(documentBytes(key, keyEncoding))),
+      keyNode(documentBytes(key, keyEncoding)),
       ' ',
       h('span.muted', expired === true ? 'expired' : value !== undefined && previewOf(value, encoding)),
     ),

@@ -11,11 +11,19 @@ import { FORMS, type Form, hasHidden } from './value-text.ts'
 
 const TTL_SECONDS_MAX = 1_000_000_000
 
+interface Encoded {
+  /** Undefined for invalid hex. */
+  readonly bytes: Uint8Array<ArrayBuffer> | undefined
+  readonly value: Uint8Array<ArrayBuffer> | string
+}
+
 export class Draft {
   readonly #original: Uint8Array
   #form: Form
   #content: ExactText
   #ttl = ''
+  /** Encoding a large value is too slow for every frame. */
+  #cached: (Encoded & { readonly text: string; readonly form: Form }) | undefined
 
   /** Bytes that are not UTF-8 are edited as hex, whatever the form. */
   constructor(bytes: Uint8Array, form: Form) {
@@ -26,15 +34,13 @@ export class Draft {
   }
 
   get isChanged(): boolean {
-    const bytes = this.#bytes
+    const { bytes } = this.#encoded
     return bytes === undefined || compareKeys(bytes, this.#original) !== 0
   }
 
   /** The bytes to store, or a validation message. */
   get value(): Uint8Array<ArrayBuffer> | string {
-    const problem = this.#form === 'json' ? jsonProblem(this.#content.text) : undefined
-    if (problem !== undefined) return `Invalid JSON: ${visible(problem)}`
-    return this.#bytes ?? 'The value must consist of pairs of hex digits.'
+    return this.#encoded.value
   }
 
   /** The TTL of a new key in seconds, or a validation message. */
@@ -45,8 +51,10 @@ export class Draft {
     return `The TTL must be a whole number of seconds from 1 to ${TTL_SECONDS_MAX}.`
   }
 
-  get #bytes(): Uint8Array<ArrayBuffer> | undefined {
-    return this.#form === 'hex' ? hexBytes(this.#content.shown) : utf8Bytes(this.#content.text)
+  get #encoded(): Encoded {
+    const [{ text }, form] = [this.#content, this.#form]
+    if (this.#cached?.text !== text || this.#cached.form !== form) this.#cached = { text, form, ...encode(text, form) }
+    return this.#cached
   }
 
   /** `isNew` adds the field of the TTL. */
@@ -86,12 +94,20 @@ export class Draft {
 
   /** Does nothing if the content cannot be expressed in that form. */
   #switchTo(form: Form): void {
-    const bytes = this.#bytes
+    const { bytes } = this.#encoded
     const text = bytes && (form === 'hex' ? hexText(bytes) : utf8Text(bytes))
     if (text === undefined) return
     this.#form = form
-    this.#content = new ExactText(text)
+    // Equal text keeps the history of its text area.
+    if (text !== this.#content.text) this.#content = new ExactText(text)
   }
+}
+
+function encode(text: string, form: Form): Encoded {
+  const bytes = form === 'hex' ? hexBytes(text) : utf8Bytes(text)
+  const problem = form === 'json' ? jsonProblem(text) : undefined
+  if (problem !== undefined) return { bytes, value: `Invalid JSON: ${visible(problem)}` }
+  return { bytes, value: bytes ?? 'The value must consist of pairs of hex digits.' }
 }
 
 export function textArea(content: ExactText, properties: Properties, takesFocus: boolean): VirtualNode {
@@ -108,6 +124,7 @@ export function textArea(content: ExactText, properties: Properties, takesFocus:
       return undefined
     },
     onpaste: (event: ClipboardEvent) => content.paste(event.clipboardData?.getData('text/plain') ?? ''),
-    oninput: (event: Event) => content.edit(textOf(event), (event.target as HTMLTextAreaElement).selectionEnd),
+    oninput: (event: InputEvent) =>
+      content.edit(textOf(event), (event.target as HTMLTextAreaElement).selectionEnd, event.inputType),
   })
 }

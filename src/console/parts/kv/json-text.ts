@@ -31,13 +31,18 @@ export function indented(json: string, charsMax: number): string {
   return text
 }
 
-/** Returns the source text of each member of a valid object by its name, or of each element of an array by its index. */
+/**
+ * Returns the source text of each member of a valid object by its name, or of each element of an array by its index. It
+ * reads megabytes with each refresh, so it allocates nothing for the tokens that it skips.
+ */
 export function sourcesOf(json: string): Map<string | number, string> {
   const sources = new Map<string | number, string>()
   let depth = 0
   let start = 0
   let name: string | undefined
-  for (const { 0: token, index } of json.matchAll(TOKEN)) {
+  for (let index = 0; index < json.length; index++) {
+    const token = json.charAt(index)
+    if (token === '"') index = closingQuoteOf(json, index)
     if (isOpening(token) && depth++ === 0) start = index + 1
     const isEnd = isClosing(token) && --depth === 0
     if (!isEnd && (depth !== 1 || (token !== ',' && token !== ':'))) continue
@@ -53,6 +58,12 @@ export function sourcesOf(json: string): Map<string | number, string> {
 export function objectOf(members: readonly (readonly [name: string, json: string | undefined])[]): string {
   const written = members.flatMap(([name, json]) => (json === undefined ? [] : [`${JSON.stringify(name)}:${json}`]))
   return `{${written.join()}}`
+}
+
+function closingQuoteOf(json: string, opening: number): number {
+  let index = opening + 1
+  while (index < json.length && json[index] !== '"') index += json[index] === '\\' ? 2 : 1
+  return index
 }
 
 function isOpening(token: string): boolean {

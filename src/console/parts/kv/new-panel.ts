@@ -6,7 +6,7 @@ import { button } from '../components.ts'
 import { Draft, textArea } from './draft.ts'
 import { ExactText } from './exact-text.ts'
 import { utf8Bytes } from './keys.ts'
-import { mayDrop, type Panel, panelFrame, Writer } from './panel.ts'
+import { mayDrop, type Panel, panelFrame, type Write, Writer } from './panel.ts'
 
 export interface NewPanelOptions {
   /** The start of the key, or the `NAME/` of the collection. */
@@ -43,8 +43,6 @@ export class NewPanel implements Panel {
 
   render(): Child {
     const { isRecord, cancelled } = this.#options
-    const { value, ttl } = this.#draft
-    const isValid = this.#name.shown !== '' && typeof value !== 'string' && typeof ttl !== 'string'
     const label = isRecord ? 'Id' : 'Key'
     // A key can have a pasted line break, but a typed one would be a mistake.
     const onkeydown = (event: KeyboardEvent) => event.key === 'Enter' && !event.isComposing && event.preventDefault()
@@ -57,21 +55,20 @@ export class NewPanel implements Panel {
       this.#writer.render(),
       h(
         'div.row',
-        button('Create …', () => this.#create(), { class: 'primary', disabled: !isValid }),
+        button('Create …', () => void this.#writer.offer(() => this.#write()), {
+          class: 'primary',
+          disabled: !this.#write(),
+        }),
         button('Discard', () => mayDrop(this) && cancelled()),
       ),
     )
   }
 
-  #create(): void {
+  #write(): Write | undefined {
     const { prefix, isRecord, created } = this.#options
     const { value, ttl } = this.#draft
-    if (typeof value === 'string' || typeof ttl === 'string') return
+    if (this.#name.shown === '' || typeof value === 'string' || typeof ttl === 'string') return undefined
     const key = utf8Bytes((isRecord ? `${prefix}id/` : '') + this.#name.text)
-    void this.#writer.offer(
-      key,
-      (target) => createAction(target, { bytes: value }, ttl),
-      () => created(key),
-    )
+    return { key, actionOf: (target) => createAction(target, { bytes: value }, ttl), done: () => created(key) }
   }
 }

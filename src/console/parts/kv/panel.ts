@@ -5,6 +5,7 @@ import { type Child, h, type VirtualNode } from '../../dom/node.ts'
 import { type Action, act } from '../actions/action.ts'
 import type { Target } from '../actions/key-actions.ts'
 import { failureNotice } from '../components.ts'
+import { compareKeys } from './keys.ts'
 import { ownerOf } from './owner.ts'
 
 export interface Panel {
@@ -37,6 +38,12 @@ export function panelFrame(name: string, isEditing: () => boolean, ...content: r
   )
 }
 
+export interface Write {
+  readonly key: Uint8Array
+  actionOf(target: Target): Action
+  done(): void
+}
+
 /** Opens the dialog of a write once it is known whether the key is a record. There is no write without that answer. */
 export class Writer {
   readonly #context: Context
@@ -47,15 +54,22 @@ export class Writer {
     this.#context = context
   }
 
-  async offer(key: Uint8Array, actionOf: (target: Target) => Action, done: () => void): Promise<void> {
+  /** Typing continues during the lookup, so `current` is called again after it. It returns undefined for no write. */
+  async offer(current: () => Write | undefined): Promise<void> {
     if (this.#isAsking) return
     this.#isAsking = true
     this.#failure = undefined
     const place = location.hash
     try {
-      const owner = await ownerOf(this.#context.client, key)
-      // The user may have moved on meanwhile.
-      if (location.hash === place) act(this.#context, { ...actionOf({ key, owner }), done })
+      for (let write = current(); write !== undefined;) {
+        const { key } = write
+        const owner = await ownerOf(this.#context.client, key)
+        // The user may have moved on meanwhile.
+        write = location.hash === place ? current() : undefined
+        if (write === undefined || compareKeys(write.key, key) !== 0) continue
+        act(this.#context, { ...write.actionOf({ key, owner }), done: write.done })
+        break
+      }
     } catch (error) {
       this.#failure = asFailure(error)
     }

@@ -1,17 +1,21 @@
 /** The path to a prefix, and the prefixes below it with their sizes. Measuring reads the keys. */
 import { asFailure, type Failure } from '../../api/client.ts'
 import type { Usage } from '../../api/shapes.ts'
+import { isTransient } from '../../app/loaded.ts'
 import type { Context } from '../../app/page.ts'
+import { mayList } from '../../app/rights.ts'
 import { type Child, h } from '../../dom/node.ts'
-import { button, card } from '../components.ts'
+import { button, card, keyNode } from '../components.ts'
 import { bytes } from '../format.ts'
-import { keyText, percentText, utf8Bytes } from './keys.ts'
+import { percentText, utf8Bytes, visible } from './keys.ts'
 
 /** The search pauses after this many requests, each of which takes up to a second. */
 const REQUESTS_MAX = 20
 const PREFIXES_SHOWN = 50
-/** A prefix of up to this size is counted again with each refresh. */
+/** A prefix of up to this size is counted continually. */
 const POLLED: Size = { keys: 2_000, bytes: 1024 * 1024, estimated: false }
+/** Waits this multiple of a count's duration before the next, because even an empty shard costs a call to its leader. */
+const COOLDOWN_FACTOR = 20
 
 type Size = Pick<Usage['prefixes'][number], 'keys' | 'bytes' | 'estimated'>
 
@@ -29,8 +33,11 @@ export class PrefixBrowser {
   readonly #context: Context
   readonly #prefix: string
   readonly #open: (prefix: string) => void
-  /** A new count replaces the displayed one when it has its first result. */
+  /** The displayed count. */
   #count = newCount()
+  /** Replaces the displayed count when it ends or pauses without a failure. */
+  #latest = this.#count
+  #dueMs = 0
   #running: Count | undefined
   #shown = PREFIXES_SHOWN
 
@@ -38,7 +45,6 @@ export class PrefixBrowser {
     this.#context = context
     this.#prefix = prefix
     this.#open = open
-    void this.recount()
   }
 
   close(): void {
@@ -49,18 +55,26 @@ export class PrefixBrowser {
     return this.#search(newCount())
   }
 
+  /** Starts the first count, resumes one that has failed, or repeats a small one. */
   async refresh(): Promise<void> {
-    const { cursor, total } = this.#count
+    if (this.#running !== undefined) return
+    const { cursor, total, failure } = this.#latest
     const isSmall = cursor === null && total.keys <= POLLED.keys && total.bytes <= POLLED.bytes
-    if (isSmall && this.#running === undefined) await this.recount()
+    if (failure === undefined ? cursor === '' : isTransient(failure)) await this.#search(this.#latest)
+    else if (isSmall && this.#context.world.nowMs() >= this.#dueMs) await this.recount()
   }
 
   /** `beside` is placed at the end of the path. */
   render(showsChildren: boolean, beside: Child): Child {
-    const { children, total, cursor, failure } = this.#count
+    const { children, total, cursor } = this.#count
+    const { failure } = this.#latest
     const levels = this.#prefix.match(/[^/:]*[/:]|[^/:]+/g) ?? []
     const link = (label: Child, prefix: string): Child => button(label, () => this.#open(prefix), { class: 'prefix' })
-    const status = cursor === '' ? 'counting …' : `${cursor === null ? '' : 'so far '}${sizeText(total)}`
+    const isAllowed = mayList(this.#context.access, this.#prefix)
+    const size = `${cursor === null ? '' : 'so far '}${sizeText(total)}`
+    const reason = failure && visible(failure.message)
+    const status =
+      cursor === '' ? (reason ? `not counted: ${reason}` : 'counting …') : [size, reason && `; not updated: ${reason}`]
     const largest = [...children].sort(([, one], [, other]) => other.bytes - one.bytes)
     const recount = (): void => {
       this.#count = newCount()
@@ -71,19 +85,19 @@ export class PrefixBrowser {
       h(
         'div.row.path',
         link('All keys', ''),
-        levels.map((level, i) => link(nameNode(level), levels.slice(0, i + 1).join(''))),
-        h('span.muted', failure === undefined ? status : `not counted: ${failure.message}`),
-        button('Recount', recount),
+        levels.map((level, i) => link(keyNode(level), levels.slice(0, i + 1).join(''))),
+        isAllowed && [h('span.muted', status), button('Recount', recount)],
         beside,
       ),
       showsChildren &&
+        isAllowed &&
         h(
           'div.row.prefixes',
           { role: 'group', 'aria-label': 'Nested prefixes' },
           largest
             .slice(0, this.#shown)
             .map(([child, size]) =>
-              link([nameNode(child.slice(this.#prefix.length)), ' ', h('span.muted', sizeText(size))], child),
+              link([keyNode(child.slice(this.#prefix.length)), ' ', h('span.muted', sizeText(size))], child),
             ),
           largest.length > this.#shown &&
             button('Show more', () => {
@@ -96,16 +110,20 @@ export class PrefixBrowser {
 
   /** Continues a count, and ends any other. */
   async #search(count: Count): Promise<void> {
-    if (this.#running === count) return
+    const { access, world, redraw } = this.#context
+    if (this.#running === count || !mayList(access, this.#prefix)) return
     this.#running = count
-    count.failure = undefined
-    for (let i = 0; i < REQUESTS_MAX && count.cursor !== null && count.failure === undefined; i++) {
+    this.#latest = count
+    const startMs = world.nowMs()
+    for (let i = 0; i < REQUESTS_MAX && count.cursor !== null; i++) {
       await this.#readPage(count, count.cursor)
       if (this.#running !== count) return
-      this.#count = count
-      this.#context.redraw()
+      redraw()
+      if (count.failure !== undefined) break
     }
     this.#running = undefined
+    if (count.failure === undefined || !isTransient(count.failure)) this.#count = count
+    this.#dueMs = world.nowMs() + COOLDOWN_FACTOR * (world.nowMs() - startMs)
   }
 
   async #readPage(count: Count, cursor: string): Promise<void> {
@@ -118,6 +136,7 @@ export class PrefixBrowser {
           count.children.set(prefix, sum(size, count.children.get(prefix)))
       }
       count.cursor = next
+      count.failure = undefined
     } catch (error) {
       count.failure = asFailure(error)
     }
@@ -126,10 +145,6 @@ export class PrefixBrowser {
 
 function newCount(): Count {
   return { children: new Map(), total: EMPTY, cursor: '' }
-}
-
-function nameNode(name: string): Child {
-  return h('code', keyText(utf8Bytes(name)))
 }
 
 function sum(one: Size, other = EMPTY): Size {

@@ -1,22 +1,23 @@
 /**
- * Displays and edits one value. A draft survives refreshes and the deletion of its key, and saving it fails if the key
- * has changed since editing began.
+ * Displays and edits one value. A draft survives refreshes and the deletion of its key, and replaces only a revision
+ * that the user has seen: the one from which editing began, or a later one that is shown beside the draft.
  */
 import { asFailure, bytesOf, type Failure } from '../../api/client.ts'
 import { readData, type Staleness } from '../../api/reads.ts'
 import type { Context } from '../../app/page.ts'
+import { mayWrite } from '../../app/rights.ts'
 import { link } from '../../app/route.ts'
 import { type Child, h, type VirtualNode } from '../../dom/node.ts'
 import type { Action } from '../actions/action.ts'
 import { createAction, deleteAction, ownerWarning, saveAction, type Target } from '../actions/key-actions.ts'
-import { button, choices, facts, failureNotice, staleNotice } from '../components.ts'
+import { button, choices, facts, failureNotice, keyNode, staleNotice } from '../components.ts'
 import { bytes as size, span } from '../format.ts'
 import { Draft } from './draft.ts'
 import { fileNameOf } from './file-name.ts'
 import { type ChosenFile, saveFile, uploadButton } from './files.ts'
 import { compareKeys, keyPath, keyText, percentText, utf8Text } from './keys.ts'
 import { type Owner, ownerOf } from './owner.ts'
-import { mayDrop, type Panel, panelFrame, Writer } from './panel.ts'
+import { mayDrop, type Panel, panelFrame, type Write, Writer } from './panel.ts'
 import { bestForm, FORMS, type Form, formed, valueNodes } from './value-text.ts'
 
 const EDITED_BYTES_MAX = 64 * 1024
@@ -107,7 +108,7 @@ export class ValuePanel implements Panel {
     return panelFrame(
       percentText(this.key),
       () => this.#editing !== undefined,
-      h('h2', h('code', keyText(this.key))),
+      h('h2', keyNode(this.key)),
       this.#failure !== undefined && failureNotice(this.#failure),
       this.#old !== undefined && this.#failure === undefined && !this.#isAbsent && staleNotice(this.#old),
       this.#rejection !== undefined && h('p.notice.warn', { role: 'alert' }, this.#rejection),
@@ -117,7 +118,10 @@ export class ValuePanel implements Panel {
       editing !== undefined && this.#editor(editing),
       editing === undefined && stored !== undefined && this.#view(stored),
       editing === undefined &&
-        this.#isAbsent && [h('p.empty', 'The key does not exist.'), h('div.row', this.#upload(createAction))],
+        this.#isAbsent && [
+          h('p.empty', 'The key does not exist.'),
+          mayWrite(this.#context.access) && h('div.row', this.#upload(createAction)),
+        ],
     )
   }
 
@@ -137,25 +141,27 @@ export class ValuePanel implements Panel {
   #view(stored: Stored): Child {
     const { bytes, revision } = stored
     const form = this.#form ?? bestForm(bytes)
+    const isWritable = mayWrite(this.#context.access)
     const isEditable = bytes.length <= EDITED_BYTES_MAX
     const edit = (): void => {
       this.#editing = { basedOn: stored, draft: new Draft(bytes, formed(bytes, form) ? form : bestForm(bytes)) }
     }
-    if (this.#formatted?.form !== form || compareKeys(this.#formatted.bytes, bytes) !== 0)
-      this.#formatted = { bytes, form, nodes: valueNodes(bytes, form) }
     return [
       h(
         'div.row',
         choices<Form>('Shown as', FORMS, form, (chosen) => {
           this.#form = chosen
         }),
-        button('Edit', edit, { disabled: !isEditable }),
+        isWritable && button('Edit', edit, { disabled: !isEditable }),
         button('Download', () => saveFile(bytes, fileNameOf(keyText(this.key)))),
-        this.#upload((target, file) => saveAction(target, file, stored)),
-        button('Delete …', () => void this.#writer.offer(this.key, (to) => deleteAction(to, revision), this.#changed)),
+        isWritable && [
+          this.#upload((target, file) => saveAction(target, file, stored)),
+          button('Delete …', () => this.#offer((target) => deleteAction(target, revision))),
+        ],
       ),
-      this.#formatted.nodes,
-      !isEditable &&
+      this.#valueNodes(bytes, form),
+      isWritable &&
+        !isEditable &&
         h(
           'p.muted',
           `The editor takes ${size(EDITED_BYTES_MAX)}. To edit a larger value, download it and upload the changed file.`,
@@ -163,11 +169,21 @@ export class ValuePanel implements Panel {
     ]
   }
 
+  #valueNodes(bytes: Uint8Array, form: Form): Child {
+    if (this.#formatted?.form !== form || compareKeys(this.#formatted.bytes, bytes) !== 0)
+      this.#formatted = { bytes, form, nodes: valueNodes(bytes, form) }
+    return this.#formatted.nodes
+  }
+
+  #offer(actionOf: Write['actionOf']): void {
+    void this.#writer.offer(() => ({ key: this.key, actionOf, done: this.#changed }))
+  }
+
   /** The upload is conditional on the revision that was displayed when the button was pressed. */
   #upload(actionOf: (target: Target, file: ChosenFile) => Action): VirtualNode {
     return uploadButton('Upload …', (file) => {
       this.#rejection = typeof file === 'string' ? file : undefined
-      if (typeof file !== 'string') void this.#writer.offer(this.key, (target) => actionOf(target, file), this.#changed)
+      if (typeof file !== 'string') this.#offer((target) => actionOf(target, file))
       this.#context.redraw()
     })
   }
@@ -175,44 +191,48 @@ export class ValuePanel implements Panel {
   #editor(editing: Editing): Child {
     const { basedOn, draft } = editing
     const isNew = this.#isAbsent
-    const revision = this.#stored?.revision ?? basedOn.revision
-    const isValid = typeof draft.value !== 'string' && !(isNew && typeof draft.ttl === 'string')
+    const other = this.#stored?.revision === basedOn.revision ? undefined : this.#stored
+    const save = (label: string, replaced: Stored | undefined, className: string, isPossible = true): Child =>
+      button(label, () => void this.#writer.offer(() => this.#write(editing, replaced)), {
+        class: className,
+        disabled: !isPossible || this.#write(editing, replaced) === undefined,
+      })
     return [
       draft.render({ isNew, takesFocus: true }),
       isNew && h('p.notice.warn', 'The key was deleted or expired while you were editing. You can create it again.'),
-      revision !== basedOn.revision &&
-        h(
-          'p.notice.warn',
-          `The key changed from revision ${basedOn.revision} to ${revision} while you were editing, so saving will fail.`,
-        ),
       h(
         'div.row',
         { key: 'editing' },
-        button(isNew ? 'Create …' : 'Save …', () => this.#save(editing, isNew), {
-          class: 'primary',
-          disabled: !isValid,
-        }),
+        isNew ? save('Create …', undefined, 'primary') : save('Save …', basedOn, 'primary', other === undefined),
         button('Discard', () => {
           if (mayDrop(this)) this.#editing = undefined
         }),
       ),
+      other !== undefined && [
+        h(
+          'p.notice.warn',
+          { role: 'status' },
+          `The key changed while you were editing. Revision ${other.revision} has this value:`,
+        ),
+        this.#valueNodes(other.bytes, this.#form ?? bestForm(other.bytes)),
+        h('div.row', save(`Overwrite revision ${other.revision} …`, other, 'danger')),
+      ],
     ]
   }
 
-  #save(editing: Editing, isNew: boolean): void {
+  /** Creates the key unless a revision is `replaced`. */
+  #write(editing: Editing, replaced: Stored | undefined): Write | undefined {
     const { value: bytes } = editing.draft
-    const ttl = isNew ? editing.draft.ttl : undefined
-    if (typeof bytes === 'string' || typeof ttl === 'string') return
-    void this.#writer.offer(
-      this.key,
-      (target) => (isNew ? createAction(target, { bytes }, ttl) : saveAction(target, { bytes }, editing.basedOn)),
-      () => {
-        // Typing can continue while the dialog is opening, or after it was closed.
-        const now = editing.draft.value
-        if (this.#editing === editing && typeof now !== 'string' && compareKeys(now, bytes) === 0)
-          this.#editing = undefined
+    const ttl = replaced === undefined ? editing.draft.ttl : undefined
+    if (this.#editing !== editing || typeof bytes === 'string' || typeof ttl === 'string') return undefined
+    return {
+      key: this.key,
+      actionOf: (to) =>
+        replaced === undefined ? createAction(to, { bytes }, ttl) : saveAction(to, { bytes }, replaced),
+      done: () => {
+        this.#editing = undefined
         this.#changed()
       },
-    )
+    }
   }
 }

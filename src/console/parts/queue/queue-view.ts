@@ -1,15 +1,17 @@
 /** A queue on the Data page: its counts, its schedules, and its jobs with their errors. */
 import type { Client } from '../../api/client.ts'
 import { Loaded } from '../../app/loaded.ts'
+import { mayWrite } from '../../app/rights.ts'
 import { type Child, h } from '../../dom/node.ts'
 import { type Action, act } from '../actions/action.ts'
 import { removeAction, retryAction, switchAction } from '../actions/queue-actions.ts'
-import { badge, button, card, choices, facts, shown } from '../components.ts'
+import { badge, button, card, choices, facts, keyNode, shown } from '../components.ts'
 import { clockSecond, span } from '../format.ts'
-import { documentBytes, keyText, utf8Bytes, visible } from '../kv/keys.ts'
+import { documentBytes, visible } from '../kv/keys.ts'
 import { CursorPages, type Host, type LinkQuery, type Listing, reload } from '../kv/listing.ts'
 import { bestForm, marked, previewOf, valueNodes } from '../kv/value-text.ts'
 import { type Column, table } from '../table.ts'
+import { checkIdentity } from './job-identity.ts'
 
 /** Each refresh reads the values of the page. */
 const PAGE_ROWS = 25
@@ -95,7 +97,7 @@ export class QueueView implements Listing {
 
   summary(): Child {
     const columns: readonly Column<Schedule>[] = [
-      { name: 'Name', cell: ({ schedule }) => h('code', keyText(utf8Bytes(schedule))) },
+      { name: 'Name', cell: ({ schedule }) => keyNode(schedule) },
       { name: 'Cron', cell: ({ cron }) => h('code.whole', visible(cron)) },
       { name: 'Time zone', cell: ({ timeZone }) => visible(timeZone) },
       { name: 'Next job', cell: ({ nextAt }) => (nextAt === null ? 'never' : this.#time(nextAt)) },
@@ -120,12 +122,12 @@ export class QueueView implements Listing {
   render(): Child {
     const filters = STATE_NAMES.map((value) => ({ value, label: STATES[value].label }))
     const columns: readonly Column<Job>[] = [
-      { name: 'Id', cell: (job) => button(idNode(job), () => this.#inspect(job), { class: 'job-id' }) },
+      { name: 'Id', cell: (job) => button(keyNode(job.id), () => this.#inspect(job), { class: 'job-id' }) },
       { name: 'State', cell: ({ state }) => badge(state, STATES[state].tone) },
       { name: 'Attempts', cell: ({ attempts }) => attempts, isNumber: true },
       { name: 'Due', cell: ({ dueAt }) => dueAt !== undefined && dueAt > 0 && this.#time(dueAt) },
       { name: 'Value', cell: ({ value, encoding }) => h('code.job-value', previewOf(value, encoding)) },
-      { name: 'Actions', cell: (job) => this.#buttons(job) },
+      ...(mayWrite(this.#host.context.access) ? [{ name: 'Actions', cell: (job: Job) => this.#buttons(job) }] : []),
     ]
     return [
       h(
@@ -153,9 +155,10 @@ export class QueueView implements Listing {
       h(
         'div.row.titled',
         h('h2', 'Queue ', paused ? badge('paused', 'warn') : badge('running', 'good')),
-        button(paused ? 'Resume …' : 'Pause …', () =>
-          this.#act(switchAction(this.#queue, paused ? 'resume' : 'pause')),
-        ),
+        mayWrite(this.#host.context.access) &&
+          button(paused ? 'Resume …' : 'Pause …', () =>
+            this.#act(switchAction(this.#queue, paused ? 'resume' : 'pause')),
+          ),
       ),
       facts(...STATE_NAMES.map((state) => [STATES[state].label, counts[state].toLocaleString('en-US')] as const), [
         'Oldest in line',
@@ -164,11 +167,14 @@ export class QueueView implements Listing {
     ]
   }
 
-  #buttons({ id, state }: Job): Child {
+  #buttons(job: Job): Child {
+    const { id, state } = job
+    const check = () => checkIdentity(this.#host.context.client, this.#queue, job)
     return h(
       'span.job-actions',
-      state === 'dead' && button('Retry …', () => this.#act(retryAction(this.#queue, id)), { key: 'retry' }),
-      button('Remove …', () => this.#act(removeAction(this.#queue, id)), { key: 'remove' }),
+      state === 'dead' &&
+        button('Retry …', () => this.#act({ ...retryAction(this.#queue, id), check }), { key: 'retry' }),
+      button('Remove …', () => this.#act({ ...removeAction(this.#queue, id), check }), { key: 'remove' }),
     )
   }
 
@@ -185,7 +191,7 @@ export class QueueView implements Listing {
     const bytes = documentBytes(job.value, job.encoding)
     const content = [
       facts(
-        ['Id', idNode(job)],
+        ['Id', keyNode(job.id)],
         ['State', job.state],
         ['Attempts', job.attempts],
         ...(job.scheduledAt === undefined ? [] : [['Scheduled for', this.#time(job.scheduledAt)] as const]),
@@ -220,8 +226,4 @@ export class QueueView implements Listing {
     const json = { queue: this.#queue, ...fields }
     return this.#host.context.client.json<Result>(`queues/${route}`, { method: 'POST', json, isRead: true })
   }
-}
-
-function idNode({ id }: Job): Child {
-  return h('code', keyText(utf8Bytes(id)))
 }

@@ -97,3 +97,16 @@ test('an edit changes only the line breaks that it touches', async () => {
     }),
   )
 })
+
+test('undo and redo bring back the line breaks of each state, also across several edits', () => {
+  const content = new ExactText('a\r\nb\nc\rd')
+  content.edit('a\nbc\nd', 3)
+  content.edit('a\nb\nd', 3)
+  content.edit('a\nb\nc\nd', 4, 'historyUndo')
+  assert.equal(content.text, 'a\r\nb\nc\rd')
+  content.edit('a\nb\nd', 3, 'historyRedo')
+  assert.equal(content.text, 'a\r\nb\rd')
+  content.edit('', 0)
+  content.edit('a\nb\nd', 5, 'historyUndo')
+  assert.equal(content.text, 'a\r\nb\rd')
+})
