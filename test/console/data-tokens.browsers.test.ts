@@ -54,6 +54,8 @@ test('the Data page follows the rights of a token, and keeps a draft for the nex
 
   await click('Edit')
   await page.getByLabel('New value').fill('new')
+  await Promise.all([page.waitForEvent('dialog').then((question) => question.dismiss()), click('Forget token')])
+  assert.equal(await page.evaluate("sessionStorage.getItem('flotilla.token')"), token)
   await send('DELETE', 'admin/tokens/app')
   await Promise.all([page.waitForEvent('dialog').then((question) => question.dismiss()), enter('root')])
   await click('Save …')

@@ -208,7 +208,7 @@ test('command lines can be pasted into a shell', () => {
   const dashed = commandLine(['del', ...separated(['-k'])], 'https://db:1')
   assert.equal(dashed, 'flotilla del -e https://db:1 -- -k')
   assert.deepEqual(separated(['k', '-']), ['k', '-'])
-  assert.equal(curlLine('DELETE', 'http://h:1/a?b'), "curl -X DELETE 'http://h:1/a?b'")
+  assert.equal(curlLine('DELETE', 'http://h:1/a?b', false), "curl --fail-with-body -X DELETE 'http://h:1/a?b'")
   assert.deepEqual(keyArgument(Uint8Array.of(0xff)), { word: '/w==', flags: ['--key-base64'] })
   assert.deepEqual(keyArgument(keys.utf8Bytes('a\nb')), { word: 'YQpi', flags: ['--key-base64'] })
   assert.deepEqual(keyArgument(keys.utf8Bytes('ä b')), { word: 'ä b', flags: [] })

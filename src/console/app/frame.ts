@@ -227,6 +227,13 @@ export class Frame {
     scrollTo(0, 0)
   }
 
+  #forgetToken(): void {
+    if (this.#page?.mayClose?.() === false) return
+    this.#page?.close?.()
+    this.#page = undefined
+    this.#session.forget()
+  }
+
   #showToast(text: string): void {
     this.#toast = visible(text)
     this.#cancelToast?.()
@@ -336,7 +343,7 @@ export class Frame {
       this.#session.isRefused &&
         h('button', { type: 'button', onclick: () => this.#session.promptForToken() }, 'Enter token'),
       this.#session.token !== undefined &&
-        h('button.quiet', { type: 'button', onclick: () => this.#session.forget() }, 'Forget token'),
+        h('button.quiet', { type: 'button', onclick: () => this.#forgetToken() }, 'Forget token'),
     )
   }
 }

@@ -66,11 +66,18 @@ export function withCommands(text: string): Child {
 
 /** `age` is the age of the stale data shown below the notice. */
 export function failureNotice(failure: Failure, age?: string): VirtualNode {
+  const ids = (failure.problem as { readonly details?: { readonly ids?: readonly string[] } }).details?.ids ?? []
   return h(
     'div.notice.bad',
     { role: 'alert' },
     h('p', h('b', visible(failure.message)), failure.status > 0 && h('span.code', ` ${failure.code}`)),
     failure.hint !== undefined && h('p', withCommands(failure.hint)),
+    ids.length > 0 &&
+      h(
+        'p',
+        'details.ids:',
+        ids.map((id) => [' ', keyNode(String(id))]),
+      ),
     age !== undefined && h('p', `Showing data from ${age} ago.`),
     failure.requestId !== undefined && h('p.muted', `request ${failure.requestId}`),
   )

@@ -29,12 +29,12 @@ import { KeyList } from '../parts/kv/key-list.ts'
 import { boundText, compareKeys, percentBytes, percentText, utf8Bytes } from '../parts/kv/keys.ts'
 import type { Host, Listing } from '../parts/kv/listing.ts'
 import { NewPanel } from '../parts/kv/new-panel.ts'
-import { fetchDefinition } from '../parts/kv/owner.ts'
+import { fetchDefinition, isQueue } from '../parts/kv/owner.ts'
 import { mayDrop, type Panel } from '../parts/kv/panel.ts'
 import { PrefixBrowser } from '../parts/kv/prefix-browser.ts'
 import { ValuePanel } from '../parts/kv/value-panel.ts'
 import { Pager } from '../parts/pager.ts'
-import { isQueue, QueueView } from '../parts/queue/queue-view.ts'
+import { QueueView } from '../parts/queue/queue-view.ts'
 import { type Column, table } from '../parts/table.ts'
 
 const KINDS = {
@@ -293,9 +293,9 @@ class DataPage implements Page {
 
 /** Asks whether the prefix `NAME/` is a collection or a queue. Its raw keys are available even without an answer. */
 async function kindsOf(client: Client, prefix: string): Promise<Pick<Scope, 'kinds' | 'isKnown'>> {
-  const name = prefix.slice(0, -1)
+  const name = utf8Bytes(prefix.slice(0, -1))
   const answers: (boolean | Failure)[] = await Promise.all([
-    fetchDefinition(client, utf8Bytes(name)).then((definition) => definition !== undefined, asFailure),
+    fetchDefinition(client, name).then((definition) => definition !== undefined, asFailure),
     isQueue(client, name).catch(asFailure),
   ])
   const found = (['collection', 'queue'] as const).filter((_, i) => answers[i] === true)

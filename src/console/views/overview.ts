@@ -13,7 +13,7 @@ import { sparkline } from '../parts/charts/sparkline.ts'
 import { strip } from '../parts/charts/strip.ts'
 import { recentActivity } from '../parts/cluster/activity.ts'
 import { activityList } from '../parts/cluster/events.ts'
-import { diskText, known, lastSize, total, upOrSilent } from '../parts/cluster/known.ts'
+import { diskText, lastSize, total, totalText, upOrSilent } from '../parts/cluster/known.ts'
 import { movementCard } from '../parts/cluster/movements.ts'
 import { operatorList } from '../parts/cluster/operators.ts'
 import { card, greyedIfStale, heading, shown, storeLink, storeState, withCommands } from '../parts/components.ts'
@@ -265,15 +265,13 @@ function shardLinks(ids: readonly number[]): Child {
 
 /** Uses the last known size of leaderless shards, so that an outage does not look like data loss. */
 function dataFigure(shards: readonly Shard[]): VirtualNode {
-  const data = total(shards.map((shard) => lastSize(shard, 'bytes')))
-  const keys = total(shards.map((shard) => lastSize(shard, 'keys')))
-  const isKnown = data.unknown < shards.length
-  const rest = data.unknown > 0 && isKnown ? `, ${plural(data.unknown, 'shard')} unknown` : ''
-  return figure(
-    'Data',
-    known(isKnown ? data.sum : null, bytes),
-    isKnown ? `about ${count(keys.sum)} ${keys.sum === 1 ? 'key' : 'keys'}${rest}` : 'unknown',
-  )
+  const sizes = shards.map((shard) => lastSize(shard, 'bytes'))
+  const { sum, unknown } = total(shards.map((shard) => lastSize(shard, 'keys')))
+  const notes = [
+    (unknown === 0 || sum > 0) && `about ${count(sum)} ${sum === 1 ? 'key' : 'keys'}`,
+    unknown > 0 && `${plural(unknown, 'shard')} unknown`,
+  ]
+  return figure('Data', totalText(sizes, bytes), notes.filter(Boolean).join(', '))
 }
 
 /** Only continuous backups and those with `--report` are known. The age keeps growing while the status cannot be refreshed. */

@@ -8,6 +8,7 @@ import type { VirtualNode } from '../../../src/console/dom/node.ts'
 import { sparkline } from '../../../src/console/parts/charts/sparkline.ts'
 import { boundLabels } from '../../../src/console/parts/charts/strip.ts'
 import { recentActivity } from '../../../src/console/parts/cluster/activity.ts'
+import { totalText } from '../../../src/console/parts/cluster/known.ts'
 import { mergedInto } from '../../../src/console/parts/cluster/merges.ts'
 
 const at = (second: number): string => new Date(Date.parse('2026-01-01T12:00:00Z') + second * 1000).toISOString()
@@ -113,3 +114,8 @@ for (const [name, bounds, labels] of [
 ] as const) {
   test(`tile labels: ${name}`, () => assert.deepEqual(boundLabels(bounds), labels))
 }
+
+test('a sum with unknown parts is a lower bound, and never 0', () => {
+  const sums = [[0, 0], [0, null], [2, null, 3], [null]].map((values) => totalText(values, String))
+  assert.deepEqual(sums, ['0', '–', '≥ 5', '–'])
+})

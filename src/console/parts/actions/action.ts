@@ -19,12 +19,10 @@ export interface Plan {
   readonly json?: unknown
   readonly bytes?: Uint8Array<ArrayBuffer>
   readonly headers?: Readonly<Record<string, string>>
-  /** The arguments after `flotilla`. Absent if the CLI has no equivalent. */
+  /** The arguments after `flotilla`. Absent if the CLI has no equivalent, in which case `bytes` is JSON. */
   readonly command?: readonly string[]
-  /** The command's standard input: a file, a short text, or a description of what the user must supply. */
-  readonly input?: { readonly file?: string; readonly text?: string; readonly omitted?: string } | undefined
-  /** Without `command`, further arguments of curl. */
-  readonly curl?: readonly string[]
+  /** The command's standard input: the name of a file, or the bytes themselves. */
+  readonly input?: string | Uint8Array
 }
 
 export interface Action {
@@ -257,10 +255,11 @@ function isOperator(response: unknown): response is Operator {
   return typeof response === 'object' && response !== null && 'steps' in response && 'state' in response
 }
 
-function lineOf({ command, input, curl, method, path }: Plan, endpoint: string): string {
-  const line =
-    command === undefined ? curlLine(method, `${endpoint}/${path}`, curl) : commandLine(command, endpoint, input?.file)
-  return input?.text === undefined ? line : piped(input.text, line)
+function lineOf({ command, input, bytes, method, path }: Plan, { endpoint, access }: Context): string | undefined {
+  if (command === undefined) return curlLine(method, `${endpoint}/${path}`, access.name !== null, bytes)
+  return typeof input === 'object'
+    ? piped(input, commandLine(command, endpoint))
+    : commandLine(command, endpoint, input)
 }
 
 /** Wraps each word in a span, so that lines do not break at the hyphens of an option. */
@@ -268,14 +267,14 @@ function wordSpans(command: string): Child {
   return command.split(' ').map((word, position) => [position > 0 && ' ', h('span', word)])
 }
 
-function commandNode(plan: Plan, context: Context): VirtualNode {
-  const command = lineOf(plan, context.endpoint)
-  const omitted = plan.input?.omitted
+/** A command is shown only if it does exactly what the button does. */
+function commandNode(plan: Plan, context: Context): Child {
+  const command = lineOf(plan, context)
+  if (command === undefined) return null
   return h(
     'div.command',
     h('h3', 'Equivalent command'),
     h('div', h('code', wordSpans(command)), copyButton(command, context)),
-    omitted !== undefined && h('p.muted', `It reads ${omitted} from standard input.`),
   )
 }
 

@@ -1,8 +1,10 @@
 /** Builds the CLI equivalent of an action, quoted for a POSIX shell. Adds the endpoint unless it is the default. */
-import { base64Text, utf8Bytes, utf8Text, visible } from '../kv/keys.ts'
+import { base64Text, keyText, utf8Bytes, utf8Text, visible } from '../kv/keys.ts'
 
 const DEFAULT_ENDPOINT = 'http://127.0.0.1:8080'
 const SEPARATOR = '--'
+const ARGUMENT_CHARS_MAX = 200
+const PIPED_BYTES_MAX = 2_048
 
 /** `input` is a file to redirect to standard input. */
 export function commandLine(args: readonly string[], endpoint: string, input?: string): string {
@@ -14,9 +16,20 @@ export function commandLine(args: readonly string[], endpoint: string, input?: s
   return input === undefined ? line : `${line} < ${quoted(input)}`
 }
 
-/** Passes `text` to a command's standard input. */
-export function piped(text: string, line: string): string {
-  return `printf %s ${quoted(text)} | ${line}`
+/** Passes exactly these bytes to a command's standard input. Returns undefined if they are too many to display. */
+export function piped(bytes: Uint8Array, line: string): string | undefined {
+  if (bytes.length > PIPED_BYTES_MAX) return undefined
+  const text = utf8Text(bytes)
+  const format = text === undefined ? octal(bytes) : Array.from(text, withinFormat).join('')
+  // A leading dash would be an option.
+  return `printf ${quoted(format.replace(/^-/, '\\055'))} | ${line}`
+}
+
+/** Returns undefined unless an argument can show the bytes as they are. */
+export function argumentOf(bytes: Uint8Array): string | undefined {
+  const text = utf8Text(bytes)
+  const isPlain = text !== undefined && text !== '-' && text.length <= ARGUMENT_CHARS_MAX && keyText(bytes) === text
+  return isPlain ? text : undefined
 }
 
 /** Prepends `--` if an argument starts with a dash. A lone dash means standard input. */
@@ -24,9 +37,13 @@ export function separated(args: readonly string[]): string[] {
   return args.some((word) => word.startsWith('-') && word !== '-') ? [SEPARATOR, ...args] : [...args]
 }
 
-/** The fallback for actions without a CLI command. */
-export function curlLine(method: string, url: string, args: readonly string[] = []): string {
-  return ['curl', '-X', method, url, ...args].map(quoted).join(' ')
+/** The fallback for actions without a CLI command. Like the CLI, it takes its token from the environment. */
+export function curlLine(method: string, url: string, hasToken: boolean, json?: Uint8Array): string | undefined {
+  const argument = json && argumentOf(json)
+  const body = json === undefined ? [] : ['--json', argument ?? '@-']
+  const words = ['curl', '--fail-with-body', '-X', method, url, ...body].map(quoted)
+  const line = [...words, ...(hasToken ? ['-H "Authorization: Bearer $FLOTILLA_TOKEN"'] : [])].join(' ')
+  return json === undefined || argument !== undefined ? line : piped(json, line)
 }
 
 /** Formats a key as an argument, using base64 unless it is printable text. */
@@ -44,6 +61,15 @@ function quoted(word: string): string {
 function withinQuotes(character: string): string {
   if (character === "'") return "'\\''"
   if (character === '\n' || visible(character) === character) return character
-  const bytes = Array.from(utf8Bytes(character), (byte) => `\\${byte.toString(8).padStart(3, '0')}`)
-  return `'"$(printf '${bytes.join('')}')"'`
+  return `'"$(printf '${octal(utf8Bytes(character))}')"'`
+}
+
+function withinFormat(character: string): string {
+  if (character === '%' || character === '\\') return character.repeat(2)
+  if (character === '\n') return '\\n'
+  return visible(character) === character ? character : octal(utf8Bytes(character))
+}
+
+function octal(bytes: Uint8Array): string {
+  return Array.from(bytes, (byte) => `\\${byte.toString(8).padStart(3, '0')}`).join('')
 }

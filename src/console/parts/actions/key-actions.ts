@@ -1,6 +1,6 @@
 /**
  * Actions on keys. Each is conditional, so that it cannot overwrite a concurrent write. A record is written through its
- * collection, which maintains the indexes. A raw write that could damage a collection must be chosen explicitly.
+ * collection, which maintains the indexes. A raw write that could damage a collection or a queue must be chosen explicitly.
  */
 import { type Child, h } from '../../dom/node.ts'
 import { recordBody } from '../collection/requests.ts'
@@ -9,11 +9,24 @@ import { bytes as size, span } from '../format.ts'
 import { keyPath, keyText, utf8Bytes, utf8Text, visible } from '../kv/keys.ts'
 import type { Owner, RecordName } from '../kv/owner.ts'
 import type { Action, Plan } from './action.ts'
-import { keyArgument, separated } from './command.ts'
+import { argumentOf, keyArgument, separated } from './command.ts'
 import type { Field, Values } from './fields.ts'
 
-/** Longer values are passed on standard input in the displayed command. */
-const ARGUMENT_CHARS_MAX = 200
+const RAW_WRITES = {
+  index: {
+    risk: (name: string) => `The collection ${name} maintains this key. Changing it can break its indexes.`,
+    consent: 'Yes, I will repair the indexes',
+  },
+  queue: {
+    risk: (name: string) => `The queue ${name} maintains this key. Changing it can lose or repeat jobs.`,
+    consent: 'Yes, bypass the queue',
+  },
+  unknown: {
+    risk: (name: string) =>
+      `This token cannot tell whether ${name} is a collection. If it is, a change here bypasses its indexes.`,
+    consent: 'Yes, this is not a record',
+  },
+} as const
 
 export interface Target {
   readonly key: Uint8Array
@@ -111,29 +124,19 @@ export function deleteAction(target: Target, revision: number): Action {
 
 function guarded(owner: Owner | undefined, plan: Plan | string): Pick<Action, 'fields' | 'plan'> {
   if (owner === undefined || owner.kind === 'record') return { plan: () => plan }
-  const name = keyText(owner.collection)
-  const [risk, consent] =
-    owner.kind === 'index'
-      ? [`This can break the indexes of ${name}.`, 'Yes, I will repair the indexes']
-      : [
-          `If ${name} is a collection, this breaks its indexes. A token that covers ${name}/ can tell.`,
-          'Yes, this is not a record',
-        ]
+  const { risk, consent } = RAW_WRITES[owner.kind]
   const options = [
     ['', 'No'],
     ['yes', consent],
   ] as const
   const field: Field = { name: 'raw', label: 'Write the raw key', kind: 'choice', initial: '', options }
-  return { fields: [field], plan: ({ raw }: Values) => (raw === 'yes' ? plan : risk) }
+  return { fields: [field], plan: ({ raw }: Values) => (raw === 'yes' ? plan : risk(keyText(owner.name))) }
 }
 
 function recordPlan(route: string, record: RecordName, options: object, value?: Uint8Array): Plan | string {
   const body = recordBody(record, options, value)
   if (body === undefined) return 'A record of a collection must be valid JSON.'
-  const bytes = utf8Bytes(body)
-  const argument = argumentOf(bytes)
-  const input = argument === undefined ? { omitted: 'the body of the request' } : undefined
-  return { method: 'POST', path: `collections/${route}`, bytes, curl: ['--json', argument ?? '@-'], input }
+  return { method: 'POST', path: `collections/${route}`, bytes: utf8Bytes(body) }
 }
 
 function preview({ owner }: Target, description: string, when: string, content?: Content): Child {
@@ -146,16 +149,10 @@ function preview({ owner }: Target, description: string, when: string, content?:
   ]
 }
 
-/** Explains how a raw write of the key could damage a collection. */
+/** Explains what a raw write of the key could damage. */
 export function ownerWarning(owner: Owner | undefined): Child {
   if (owner === undefined || owner.kind === 'record') return null
-  const name = keyNode(owner.collection)
-  return h(
-    'p.notice.warn',
-    owner.kind === 'index'
-      ? ['The collection ', name, ' maintains this key. Changing it can break its indexes.']
-      : ['This token cannot tell whether ', name, ' is a collection. If it is, a change here bypasses its indexes.'],
-  )
+  return h('p.notice.warn', RAW_WRITES[owner.kind].risk(keyText(owner.name)))
 }
 
 function nounOf({ owner }: Target): string {
@@ -179,13 +176,5 @@ function putCommand(
   const { word, flags } = keyArgument(key)
   const value = name === undefined ? argumentOf(bytes) : undefined
   const command = ['put', ...conditions, ...flags, ...separated([word, value ?? '-'])]
-  if (name !== undefined) return { command, input: { file: visible(name) } }
-  if (value === undefined) return { command, input: { omitted: 'the value' } }
-  return value === '-' ? { command, input: { text: value } } : { command }
-}
-
-/** Returns undefined unless a command line can show the bytes as they are. */
-function argumentOf(bytes: Uint8Array): string | undefined {
-  const text = utf8Text(bytes)
-  return text !== undefined && text.length <= ARGUMENT_CHARS_MAX && keyText(bytes) === text ? text : undefined
+  return value === undefined ? { command, input: name === undefined ? bytes : visible(name) } : { command }
 }

@@ -5,7 +5,7 @@
 import type { Operator, Shard } from '../../api/shapes.ts'
 import { link } from '../../app/route.ts'
 import { h, type VirtualNode } from '../../dom/node.ts'
-import { known, lastSize, total } from '../cluster/known.ts'
+import { lastSize, total, totalText } from '../cluster/known.ts'
 import { bytes, rate } from '../format.ts'
 import { boundText } from '../kv/keys.ts'
 import type { Palette } from './palette.ts'
@@ -127,11 +127,16 @@ function describe(shards: readonly Shard[]): string {
   const [first] = shards
   const last = shards.at(-1)
   const range = `${boundText(first?.start, 'lowest')} to ${boundText(last?.end, 'highest')}`
-  const sizes = total(shards.map((shard) => lastSize(shard, 'bytes')))
-  const size = known(sizes.unknown === shards.length ? null : sizes.sum, bytes)
-  const load = total(shards.flatMap((shard) => [shard.load.readsPerSecond, shard.load.writesPerSecond])).sum
+  const size = totalText(
+    shards.map((shard) => lastSize(shard, 'bytes')),
+    bytes,
+  )
+  const load = totalText(
+    shards.flatMap((shard) => [shard.load.readsPerSecond, shard.load.writesPerSecond]),
+    rate,
+  )
   const name = shards.length === 1 ? `Shard ${first?.id}` : `${shards.length} shards from ${first?.id}`
-  return `${name}: ${range}, ${size}, ${rate(load)}, ${first?.leader ? `led by ${first.leader}` : 'no leader'}`
+  return `${name}: ${range}, ${size}, ${load}, ${first?.leader ? `led by ${first.leader}` : 'no leader'}`
 }
 
 type Characters = readonly string[]

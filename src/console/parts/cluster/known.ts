@@ -58,3 +58,10 @@ export function total(values: readonly (number | null)[]): { readonly sum: numbe
   const found = values.filter((value) => value !== null)
   return { sum: found.reduce((sum, value) => sum + value, 0), unknown: values.length - found.length }
 }
+
+/** A sum with unknown parts is a lower bound, and unknown itself if that bound is 0. */
+export function totalText(values: readonly (number | null)[], show: (value: number) => string): string {
+  const { sum, unknown } = total(values)
+  if (unknown === 0) return show(sum)
+  return sum === 0 ? UNKNOWN : `≥ ${show(sum)}`
+}

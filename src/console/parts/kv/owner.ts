@@ -1,8 +1,13 @@
-/** Finds the collection that a key belongs to, by the format in `docs/internals/collections.md`. */
+/** Finds the collection or queue that a key belongs to, by the formats in `docs/internals/`. */
 import { asFailure, type Client, whole } from '../../api/client.ts'
 import { readData } from '../../api/reads.ts'
 import type { Entry } from '../../api/shapes.ts'
-import { byteString, percentText, utf8Text } from './keys.ts'
+import { base64Text, byteString, percentText, utf8Text } from './keys.ts'
+
+/** As for keys, so that an outage does not delay their stale read for long. */
+const DESCRIBE_MS = 1_500
+const QUEUE_PART =
+  /(?<=[^/])\/(?=(?:last|paused)$|(?:items|attempts|taken|scheduled|dead|ids|details|schedules|upcoming)\/)/g
 
 export interface RecordName {
   /** Includes any namespace. */
@@ -13,32 +18,55 @@ export interface RecordName {
 export type Owner =
   | ({ readonly kind: 'record' } & RecordName)
   /** The definition, an index entry or the progress of a build. */
-  | { readonly kind: 'index'; readonly collection: Uint8Array }
+  | { readonly kind: 'index'; readonly name: Uint8Array }
   /** The token does not cover the definition that would tell. */
-  | { readonly kind: 'unknown'; readonly collection: Uint8Array }
+  | { readonly kind: 'unknown'; readonly name: Uint8Array }
+  | { readonly kind: 'queue'; readonly name: Uint8Array }
 
-/** The owners that a key would have if their collections existed, outermost first. */
+/** The owners that a key would have if they existed: collections, outermost first, and then queues. */
 export function possibleOwners(key: Uint8Array): Owner[] {
-  return [...byteString(key).matchAll(/(?<=[^/])\/(?=(id|_ix)\/)/g)].flatMap(({ 1: part, index }): Owner[] => {
+  const text = byteString(key)
+  const queues = [...text.matchAll(QUEUE_PART)].map(
+    ({ index }): Owner => ({ kind: 'queue', name: key.subarray(0, index) }),
+  )
+  const collections = [...text.matchAll(/(?<=[^/])\/(?=(id|_ix)\/)/g)].flatMap(({ 1: part, index }): Owner[] => {
     const collection = key.subarray(0, index)
-    if (part === '_ix') return [{ kind: 'index', collection }]
+    if (part === '_ix') return [{ kind: 'index', name: collection }]
     const id = utf8Text(key.subarray(index + '/id/'.length))
     return id ? [{ kind: 'record', collection, id }] : []
   })
+  return [...collections, ...queues]
 }
 
-/** Returns undefined for a plain key. Rejects with Failure if a definition is unavailable. */
+/** Returns undefined for a plain key. Rejects with Failure if an answer is unavailable. */
 export async function ownerOf(client: Client, key: Uint8Array): Promise<Owner | undefined> {
   let unknown: Owner | undefined
   for (const owner of possibleOwners(key)) {
+    const name = owner.kind === 'record' ? owner.collection : owner.name
     try {
-      if ((await fetchDefinition(client, owner.collection)) !== undefined) return owner
+      if (owner.kind === 'queue' ? await isQueue(client, name) : (await fetchDefinition(client, name)) !== undefined)
+        return owner
     } catch (error) {
-      if (asFailure(error).status !== 403) throw error
-      unknown = { kind: 'unknown', collection: owner.collection }
+      const { status, code } = asFailure(error)
+      // A queue has no such name, is outside the token, or cannot be described until an upgrade ends.
+      if (owner.kind === 'queue' && ([400, 403, 413].includes(status) || code === 'NOT_READY')) continue
+      if (status !== 403) throw error
+      unknown = { kind: 'unknown', name }
     }
   }
   return unknown
+}
+
+export async function isQueue(client: Client, name: Uint8Array): Promise<boolean> {
+  const queue = utf8Text(name)
+  const json = queue === undefined ? { queue: base64Text(name), keyEncoding: 'base64' } : { queue }
+  const options = {
+    method: 'POST',
+    json,
+    headers: { 'Flotilla-Timeout-Ms': String(DESCRIBE_MS) },
+    isRead: true,
+  } as const
+  return (await client.json<{ readonly exists: boolean }>('queues/describe', options)).exists
 }
 
 /** Returns the text of a collection's definition, or undefined if there is no such collection. */

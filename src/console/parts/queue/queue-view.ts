@@ -1,5 +1,4 @@
 /** A queue on the Data page: its counts, its schedules, and its jobs with their errors. */
-import type { Client } from '../../api/client.ts'
 import { Loaded } from '../../app/loaded.ts'
 import { mayWrite } from '../../app/rights.ts'
 import { type Child, h } from '../../dom/node.ts'
@@ -15,8 +14,6 @@ import { checkIdentity } from './job-identity.ts'
 
 /** Each refresh reads the values of the page. */
 const PAGE_ROWS = 25
-/** As for keys, so that an outage does not delay their stale read for long. */
-const DESCRIBE_MS = 1_500
 
 const STATES = {
   waiting: { label: 'Waiting', tone: 'idle' },
@@ -61,12 +58,6 @@ interface JobPage {
 interface SchedulePage {
   readonly schedules: readonly Schedule[]
   readonly next: string | null
-}
-
-export async function isQueue(client: Client, queue: string): Promise<boolean> {
-  const headers = { 'Flotilla-Timeout-Ms': String(DESCRIBE_MS) }
-  const options = { method: 'POST', json: { queue }, headers, isRead: true } as const
-  return (await client.json<{ readonly exists: boolean }>('queues/describe', options)).exists
 }
 
 export class QueueView implements Listing {

@@ -7,15 +7,17 @@ import { possibleOwners } from '../../../../src/console/parts/kv/owner.ts'
 
 function ownersOf(key: string): string[] {
   return possibleOwners(Buffer.from(key, 'latin1')).map(
-    (owner) => `${owner.kind} ${keyText(owner.collection)}${owner.kind === 'record' ? ` ${owner.id}` : ''}`,
+    (owner) =>
+      `${owner.kind} ${owner.kind === 'record' ? `${keyText(owner.collection)} ${owner.id}` : keyText(owner.name)}`,
   )
 }
 
-test('a key may belong to each collection whose records or indexes enclose it', () => {
+test('a key may belong to each collection or queue whose keys enclose it', () => {
   assert.deepEqual(ownersOf('t/users/id/a/id/b'), ['record t/users a/id/b', 'record t/users/id/a b'])
   assert.deepEqual(ownersOf('users/_ix/definition'), ['index users'])
   assert.deepEqual(ownersOf('\xff/users/id/1'), ['record \\xff/users 1'])
-  for (const key of ['users/1', 'id/1', '/id/1', 'a//id/1', 'users/id/', 'users/id/\xff'])
+  assert.deepEqual(ownersOf('t/dead/ids/last'), ['queue t', 'queue t/dead', 'queue t/dead/ids'])
+  for (const key of ['q/lasts', 'users/1', 'id/1', '/id/1', 'a//id/1', 'users/id/', 'users/id/\xff'])
     assert.deepEqual(ownersOf(key), [])
 })
 
