@@ -7,7 +7,7 @@ import type { Loaded } from '../app/loaded.ts'
 import { link } from '../app/route.ts'
 import { type Child, h, type Properties, type VirtualNode } from '../dom/node.ts'
 import { ago, clockTime, span } from './format.ts'
-import { visible } from './kv/keys.ts'
+import { keyText, utf8Bytes, visible } from './kv/keys.ts'
 
 export function heading(title: Child, ...controls: readonly Child[]): VirtualNode {
   return h('header.head', h('h1', title), h('div.beside', controls))
@@ -66,11 +66,18 @@ export function withCommands(text: string): Child {
 
 /** `age` is the age of the stale data shown below the notice. */
 export function failureNotice(failure: Failure, age?: string): VirtualNode {
+  const ids = (failure.problem as { readonly details?: { readonly ids?: readonly string[] } }).details?.ids ?? []
   return h(
     'div.notice.bad',
     { role: 'alert' },
     h('p', h('b', visible(failure.message)), failure.status > 0 && h('span.code', ` ${failure.code}`)),
     failure.hint !== undefined && h('p', withCommands(failure.hint)),
+    ids.length > 0 &&
+      h(
+        'p',
+        'details.ids:',
+        ids.map((id) => [' ', keyNode(String(id))]),
+      ),
     age !== undefined && h('p', `Showing data from ${age} ago.`),
     failure.requestId !== undefined && h('p.muted', `request ${failure.requestId}`),
   )
@@ -127,6 +134,11 @@ const OPERATOR_TONES: Readonly<Record<Operator['state'], string>> = {
 
 export function operatorState(state: Operator['state']): VirtualNode {
   return badge(state, OPERATOR_TONES[state])
+}
+
+/** A key, or a name that is part of one. */
+export function keyNode(key: Uint8Array | string): VirtualNode {
+  return h('code', keyText(typeof key === 'string' ? utf8Bytes(key) : key))
 }
 
 export function badge(label: string, tone: string): VirtualNode {

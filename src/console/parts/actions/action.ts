@@ -6,10 +6,11 @@ import { asFailure, type Failure } from '../../api/client.ts'
 import type { Operator } from '../../api/shapes.ts'
 import type { Dialog } from '../../app/dialogs.ts'
 import type { Context } from '../../app/page.ts'
+import { mayWrite } from '../../app/rights.ts'
 import { type Child, h, type VirtualNode } from '../../dom/node.ts'
 import { operatorPreview, operatorProgress } from '../cluster/operators.ts'
 import { button, failureNotice } from '../components.ts'
-import { commandLine, curlLine } from './command.ts'
+import { commandLine, curlLine, piped } from './command.ts'
 import { type Field, fieldNode, type Values } from './fields.ts'
 
 export interface Plan {
@@ -18,12 +19,10 @@ export interface Plan {
   readonly json?: unknown
   readonly bytes?: Uint8Array<ArrayBuffer>
   readonly headers?: Readonly<Record<string, string>>
-  /** The arguments after `flotilla`. Absent if the CLI has no equivalent. */
+  /** The arguments after `flotilla`. Absent if the CLI has no equivalent, in which case `bytes` is JSON. */
   readonly command?: readonly string[]
-  /** A file redirected to the command's standard input. */
-  readonly input?: string
-  /** Without `command`, further arguments of curl. */
-  readonly curl?: readonly string[]
+  /** The command's standard input: the name of a file, or the bytes themselves. */
+  readonly input?: string | Uint8Array
 }
 
 export interface Action {
@@ -37,6 +36,8 @@ export interface Action {
   plan(values: Values): Plan | string
   /** Renders a local preview. If absent, the request is sent with `dry_run=true`. */
   dryRun?(values: Values): Child
+  /** Runs just before the request, and prevents it by rejecting with Failure. */
+  check?(): Promise<void>
   /** Returns whether a dry-run response means that no change is needed. */
   isNothing?(response: unknown): boolean
   /** Renders a dry-run response. By default it is shown as operators. */
@@ -93,7 +94,7 @@ class ActionDialog implements Dialog {
   }
 
   #plan(): Plan | string {
-    return this.#context.access.role === 'read' ? 'This token can only read.' : this.#action.plan(this.#values)
+    return mayWrite(this.#context.access) ? this.#action.plan(this.#values) : 'This token can only read.'
   }
 
   async #try(): Promise<void> {
@@ -126,6 +127,7 @@ class ActionDialog implements Dialog {
     this.#phase = 'doing'
     this.#failure = undefined
     try {
+      await this.#action.check?.()
       const response = await this.#context.client.json<unknown>(plan.path, requestOf(plan))
       this.#phase = 'done'
       this.#response = response
@@ -179,7 +181,7 @@ class ActionDialog implements Dialog {
         ),
       h('div.would', h('h3', 'Preview'), this.#preview(missing)),
       this.#failure !== undefined && failureNotice(this.#failure),
-      typeof plan !== 'string' && commandNode(lineOf(plan, this.#context.endpoint), this.#context),
+      typeof plan !== 'string' && commandNode(plan, this.#context),
       h(
         'footer',
         button('Cancel', () => this.#context.dialogs.close(this), {
@@ -253,8 +255,11 @@ function isOperator(response: unknown): response is Operator {
   return typeof response === 'object' && response !== null && 'steps' in response && 'state' in response
 }
 
-function lineOf({ command, input, curl, method, path }: Plan, endpoint: string): string {
-  return command === undefined ? curlLine(method, `${endpoint}/${path}`, curl) : commandLine(command, endpoint, input)
+function lineOf({ command, input, bytes, method, path }: Plan, { endpoint, access }: Context): string | undefined {
+  if (command === undefined) return curlLine(method, `${endpoint}/${path}`, access.name !== null, bytes)
+  return typeof input === 'object'
+    ? piped(input, commandLine(command, endpoint))
+    : commandLine(command, endpoint, input)
 }
 
 /** Wraps each word in a span, so that lines do not break at the hyphens of an option. */
@@ -262,7 +267,10 @@ function wordSpans(command: string): Child {
   return command.split(' ').map((word, position) => [position > 0 && ' ', h('span', word)])
 }
 
-function commandNode(command: string, context: Context): VirtualNode {
+/** A command is shown only if it does exactly what the button does. */
+function commandNode(plan: Plan, context: Context): Child {
+  const command = lineOf(plan, context)
+  if (command === undefined) return null
   return h(
     'div.command',
     h('h3', 'Equivalent command'),

@@ -1,17 +1,32 @@
 /**
  * Actions on keys. Each is conditional, so that it cannot overwrite a concurrent write. A record is written through its
- * collection, which maintains the indexes.
+ * collection, which maintains the indexes. A raw write that could damage a collection or a queue must be chosen explicitly.
  */
 import { type Child, h } from '../../dom/node.ts'
 import { recordBody } from '../collection/requests.ts'
+import { keyNode } from '../components.ts'
 import { bytes as size, span } from '../format.ts'
 import { keyPath, keyText, utf8Bytes, utf8Text, visible } from '../kv/keys.ts'
 import type { Owner, RecordName } from '../kv/owner.ts'
 import type { Action, Plan } from './action.ts'
-import { keyArgument, separated } from './command.ts'
+import { argumentOf, keyArgument, separated } from './command.ts'
+import type { Field, Values } from './fields.ts'
 
-/** Longer values are passed on standard input in the displayed command. */
-const ARGUMENT_CHARS_MAX = 200
+const RAW_WRITES = {
+  index: {
+    risk: (name: string) => `The collection ${name} maintains this key. Changing it can break its indexes.`,
+    consent: 'Yes, I will repair the indexes',
+  },
+  queue: {
+    risk: (name: string) => `The queue ${name} maintains this key. Changing it can lose or repeat jobs.`,
+    consent: 'Yes, bypass the queue',
+  },
+  unknown: {
+    risk: (name: string) =>
+      `This token cannot tell whether ${name} is a collection. If it is, a change here bypasses its indexes.`,
+    consent: 'Yes, this is not a record',
+  },
+} as const
 
 export interface Target {
   readonly key: Uint8Array
@@ -45,7 +60,7 @@ export function saveAction(
     title: `Save the ${owner?.kind === 'record' ? 'record' : 'value'}`,
     about: ['Stores ', sourceNode(content), ' as ', targetNode(target), ', and keeps any TTL.'],
     verb: 'Save',
-    plan: () => plan,
+    ...guarded(owner, plan),
     dryRun: () =>
       preview(
         target,
@@ -73,7 +88,7 @@ export function createAction(target: Target, content: Content, ttl?: number): Ac
     title: `Create the ${nounOf(target)}`,
     about: ['Stores ', sourceNode(content), ' as ', targetNode(target), '.'],
     verb: 'Create',
-    plan: () => plan,
+    ...guarded(owner, plan),
     dryRun: () =>
       preview(
         target,
@@ -92,7 +107,8 @@ export function deleteAction(target: Target, revision: number): Action {
     about: ['Deletes ', targetNode(target), '.'],
     verb: 'Delete',
     isDangerous: true,
-    plan: () =>
+    ...guarded(
+      owner,
       owner?.kind === 'record'
         ? recordPlan('del', owner, { ifRevision: revision })
         : {
@@ -101,15 +117,26 @@ export function deleteAction(target: Target, revision: number): Action {
             headers: { 'If-Match': `"${revision}"` },
             command: ['del', '--if-revision', String(revision), ...flags, ...separated([word])],
           },
+    ),
     dryRun: () => preview(target, `The ${nounOf(target)} will be deleted`, `it still has revision ${revision}`),
   }
+}
+
+function guarded(owner: Owner | undefined, plan: Plan | string): Pick<Action, 'fields' | 'plan'> {
+  if (owner === undefined || owner.kind === 'record') return { plan: () => plan }
+  const { risk, consent } = RAW_WRITES[owner.kind]
+  const options = [
+    ['', 'No'],
+    ['yes', consent],
+  ] as const
+  const field: Field = { name: 'raw', label: 'Write the raw key', kind: 'choice', initial: '', options }
+  return { fields: [field], plan: ({ raw }: Values) => (raw === 'yes' ? plan : risk(keyText(owner.name))) }
 }
 
 function recordPlan(route: string, record: RecordName, options: object, value?: Uint8Array): Plan | string {
   const body = recordBody(record, options, value)
   if (body === undefined) return 'A record of a collection must be valid JSON.'
-  const bytes = utf8Bytes(body)
-  return { method: 'POST', path: `collections/${route}`, bytes, curl: ['--json', argumentOf(bytes) ?? '@-'] }
+  return { method: 'POST', path: `collections/${route}`, bytes: utf8Bytes(body) }
 }
 
 function preview({ owner }: Target, description: string, when: string, content?: Content): Child {
@@ -122,16 +149,10 @@ function preview({ owner }: Target, description: string, when: string, content?:
   ]
 }
 
-/** Explains how a raw write of the key could damage a collection. */
+/** Explains what a raw write of the key could damage. */
 export function ownerWarning(owner: Owner | undefined): Child {
   if (owner === undefined || owner.kind === 'record') return null
-  const name = h('code', keyText(owner.collection))
-  return h(
-    'p.notice.warn',
-    owner.kind === 'index'
-      ? ['The collection ', name, ' maintains this key. Changing it can break its indexes.']
-      : ['This token cannot tell whether ', name, ' is a collection. If it is, a change here bypasses its indexes.'],
-  )
+  return h('p.notice.warn', RAW_WRITES[owner.kind].risk(keyText(owner.name)))
 }
 
 function nounOf({ owner }: Target): string {
@@ -143,9 +164,8 @@ function sourceNode({ name }: Content): Child {
 }
 
 function targetNode({ key, owner }: Target): Child {
-  if (owner?.kind !== 'record') return ['the key ', h('code', keyText(key))]
-  const [id, collection] = [utf8Bytes(owner.id), owner.collection].map((bytes) => h('code', keyText(bytes)))
-  return ['the record ', id, ' of the collection ', collection]
+  if (owner?.kind !== 'record') return ['the key ', keyNode(key)]
+  return ['the record ', keyNode(owner.id), ' of the collection ', keyNode(owner.collection)]
 }
 
 function putCommand(
@@ -156,11 +176,5 @@ function putCommand(
   const { word, flags } = keyArgument(key)
   const value = name === undefined ? argumentOf(bytes) : undefined
   const command = ['put', ...conditions, ...flags, ...separated([word, value ?? '-'])]
-  return name === undefined ? { command } : { command, input: visible(name) }
-}
-
-/** Returns undefined unless a command line can show the bytes as they are. */
-function argumentOf(bytes: Uint8Array): string | undefined {
-  const text = utf8Text(bytes)
-  return text !== undefined && text.length <= ARGUMENT_CHARS_MAX && keyText(bytes) === text ? text : undefined
+  return value === undefined ? { command, input: name === undefined ? bytes : visible(name) } : { command }
 }
