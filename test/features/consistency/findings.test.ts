@@ -47,8 +47,11 @@ test('a finding survives restarts, passes to the children of a split, and is cle
       events.of('inconsistency_cleared').map(({ group }) => group),
       [middle, left, right],
     )
-    const { changes } = await ask<{ changes: unknown[] }>(cluster, { what: 'settings-history' })
-    assert.equal(changes.length, 2, 'only the format and the interval')
+    const { changes } = await ask<{ changes: { settings: { name: string }[] }[] }>(cluster, {
+      what: 'settings-history',
+    })
+    const names = new Set(changes.flatMap(({ settings }) => settings.map(({ name }) => name)))
+    assert.deepEqual(names, new Set(['cluster.formats', 'placement.consistency.interval']))
   })
 })
 
