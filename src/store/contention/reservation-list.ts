@@ -130,9 +130,8 @@ export class ReservationList {
     return found
   }
 
-  /** For a compare-and-set, returns a turn in its way that has been granted to a transaction which will run again. */
+  /** Returns a turn in the way that has been granted to a transaction which will run again. */
   holderOf(access: Access): Reservation | undefined {
-    if (access.reads.isDisjointFrom(access.writes)) return undefined
     return this.all.find(
       (each) =>
         each.wait === undefined && each.turn?.isReturning === true && !each.isAway && each.blocks(access, false),

@@ -412,18 +412,15 @@ test('failed compare-and-sets that are never retried cost slow transactions litt
     )
   }))
 
-test('a write that a lock fences does not wait out a slow turn', () =>
+test('writes that a lock fences do not starve a slow transaction', () =>
   withShards(1, [], async ({ client: db }) => {
     const { revision } = await db.put('lock', '')
-    const slow = db.transact(slowly(2_000, 'a'))
-    await sleep(50)
-    await db.put('z', '')
-    await sleep(2_100)
-    const tookMs = await durationOf(
-      db.txn({ if: [{ key: 'lock', revision }], then: [{ op: 'put', key: 'x', value: '' }] }),
+    const write = () => db.txn({ if: [{ key: 'lock', revision }], then: [{ op: 'put', key: 'x', value: '' }] })
+    await beside(
+      1,
+      () => write().then(() => sleep(50)),
+      () => db.transact(slowly(300, 'x'), { attempts: 2 }),
     )
-    assert.ok(tookMs < 200, `${tookMs} ms`)
-    await slow
   }))
 
 test('snapshots that a stalled store has outwaited all succeed, and leave no view', () =>
