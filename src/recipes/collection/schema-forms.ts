@@ -55,7 +55,10 @@ export async function storedForm(
   if (old === undefined) return JSON.stringify(form)
   const candidate = await mergedForm(search, old, form)
   if (candidate === undefined) await requireNothingLost(old, [[]])
-  const kept = withTimeDigits(old.stored, old.search.output.tree, candidate ?? form, search.output.tree)
+  const plain = candidate ?? form
+  const restored = withTimeDigits(old.stored, old.search.output.tree, plain, search.output.tree)
+  // The new place of a time may not accept its old spelling.
+  const kept = restored === plain || (await search.readsBack(restored)) ? restored : plain
   return JSON.stringify(await indexable(search, kept, indexes, 'update'))
 }
 

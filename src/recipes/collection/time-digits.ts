@@ -37,6 +37,8 @@ interface Time {
   /** Its reading, and its path without array positions. */
   readonly key: string
   readonly parent: unknown
+  /** Whether it lies in an object within an array, where no index can reach it. */
+  readonly isInElement: boolean
 }
 
 /**
@@ -64,9 +66,9 @@ export function withTimeDigits(stored: unknown, before: unknown, next: unknown, 
   const lostAnywhere = Map.groupBy([...lost.values()].flat(), withoutParents)
   position = 0
   return mapTimes(next, after, (time) => {
-    const { value, seen, key } = time
-    const here = lost.get(key) ?? []
-    const times = kept.has(position++) ? [] : here.length > 0 ? here : (lostAnywhere.get(withoutParents(time)) ?? [])
+    const { value, seen, key, isInElement } = time
+    const candidates = lost.get(key)?.length || !isInElement ? lost.get(key) : lostAnywhere.get(withoutParents(time))
+    const times = kept.has(position++) ? [] : (candidates ?? [])
     if (times.every((old) => unseenDigits(old.value, seen) === undefined)) return value
     if (times.every((old) => old.value === times[0]?.value)) return times[0]?.value
     throw invalidArgument(
@@ -82,11 +84,14 @@ function withoutParents({ key }: Time): string {
 
 /** Copies a record, with a replacement for each time. */
 function mapTimes(record: unknown, tree: unknown, replace: (time: Time) => unknown): unknown {
-  const map = (value: unknown, seen: unknown, place: string, parent: unknown): unknown => {
-    if (Array.isArray(value)) return value.map((element, i) => map(element, childOf(seen, i), place, undefined))
+  const map = (value: unknown, seen: unknown, place: string, parent: unknown, isInArray: boolean): unknown => {
+    if (Array.isArray(value)) return value.map((element, i) => map(element, childOf(seen, i), place, undefined, true))
     if (isJsonObject(value))
-      return mapFields(Object.keys(value), (name) => map(value[name], childOf(seen, name), `${place}\0${name}`, value))
-    return seen instanceof NonJson && seen.isTime ? replace({ value, seen, key: seen.json + place, parent }) : value
+      return mapFields(Object.keys(value), (name) =>
+        map(value[name], childOf(seen, name), `${place}\0${name}`, value, isInArray),
+      )
+    if (!(seen instanceof NonJson && seen.isTime)) return value
+    return replace({ value, seen, key: seen.json + place, parent, isInElement: isInArray && parent !== undefined })
   }
-  return map(record, tree, '', undefined)
+  return map(record, tree, '', undefined, false)
 }

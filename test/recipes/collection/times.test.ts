@@ -157,3 +157,16 @@ collectionTest('an element keeps its microseconds in another array', async ({ db
   await lists.update('1', (old) => ({ todo: [], done: old.todo }))
   assert.deepEqual(await db.json().get('lists/id/1'), { todo: [], done: todo })
 })
+
+collectionTest('a moved time is stored as it reads if its new place needs that', async ({ db }) => {
+  const strict = z.object({ at: z.iso.datetime().transform((text) => new Date(text)) })
+  const schema = z.object({ todo: z.array(EVENT), done: z.array(strict), current: EVENT.optional() })
+  const lists = new Collection(db, 'lists', { schema, indexes: { at: { fields: ['current.at'], unique: true } } })
+  await lists.build()
+  const at = '2027-03-03T10:00:00.123Z'
+  for (const moved of [{ done: [{ at }] }, { done: [], current: { at } }]) {
+    await db.json().put('lists/id/1', { todo: [{ at: '2027-03-03T12:00:00.123456+02:00' }], done: [] })
+    await lists.update('1', () => ({ todo: [], ...moved }))
+    assert.deepEqual(await db.json().get('lists/id/1'), { todo: [], ...moved })
+  }
+})
