@@ -346,12 +346,17 @@ export class Driver {
   #startManual(call: Call, request: OperateRequest, groups: readonly LedGroup[]): void {
     const { clock } = this.#context.options
     const untilMs = call.arrivedMs + Math.min(MANUAL_WAIT_MS_MAX, (call.deadlineMs - call.arrivedMs) / 2)
-    this.#asLeader(call, (machine) => {
-      // The operators of a round that is still being committed are not in the state machine yet.
-      const isBusy = this.#starting || groups.some(({ description }) => isScheduled(machine, description.shard.id))
-      if (!isBusy || clock.nowMs() + MANUAL_RETRY_MS > untilMs) this.#respond(call, request, machine)
-      else clock.after(MANUAL_RETRY_MS, () => this.#asLeader(call, (now) => this.operate(call, request, now)))
-    })
+    // The operators of a round that is still being committed are not in the state machine yet.
+    const mustWait = (machine: PlacementMachine): boolean =>
+      clock.nowMs() + MANUAL_RETRY_MS <= untilMs &&
+      (this.#starting || groups.some(({ description }) => isScheduled(machine, description.shard.id)))
+    // The groups are queried again only after the wait, because each query of a silent store stays open for a second.
+    const check = (proceed: (machine: PlacementMachine) => void): void =>
+      this.#asLeader(call, (machine) => {
+        if (mustWait(machine)) clock.after(MANUAL_RETRY_MS, () => check((now) => this.operate(call, request, now)))
+        else proceed(machine)
+      })
+    check((machine) => this.#respond(call, request, machine))
   }
 
   #asLeader(call: Call, proceed: (machine: PlacementMachine) => void): void {

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { decodePlacementCommand } from '../../../src/machine/placement/command.ts'
+import { LeaderCalls } from '../../../src/placement/leader-calls.ts'
 import { systemClock } from '../../../src/system/adapters.ts'
 import { ask, ended, type OperatorShown, onlyShard, start } from '../../support/cluster/admin.ts'
 import { TestCluster } from '../../support/cluster/test-cluster.ts'
@@ -33,14 +34,18 @@ test('a split starts once the scheduled move of its shard has finished', async (
   })
 })
 
-test('a scheduled move that outlasts the wait is a conflict, even with a short timeout', async () => {
+test('a scheduled move that outlasts the wait is a conflict, even with a short timeout', async (t) => {
   await TestCluster.with({ stores: 4, placement: { schedulers: ['drain'] } }, async (cluster) => {
     const { shard } = await stalledMove(cluster)
     const request = { what: 'start', request: { kind: 'split', shard, key: 'm' }, dryRun: false } as const
+    const { mock } = t.mock.method(LeaderCalls.prototype, 'callStore')
     for (const timeoutMs of [40, 8_000]) {
       const split = cluster.router.admin.operate(request, { timeoutMs })
       await assert.rejects(split, { code: 'OPERATOR_CONFLICT', outcome: 'none' })
     }
+    // Each request queries the four members before its wait and after it.
+    const queries = mock.calls.filter((call) => call.arguments[1].kind === 'read-shard').length
+    assert(queries > 0 && queries <= 16, `${queries} queries`)
     cluster.hub.heal()
   })
 })
