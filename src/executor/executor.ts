@@ -24,6 +24,7 @@ import {
 } from '../protocol/index.ts'
 import { type Caller, Command } from './command.ts'
 import { Coordinator, type FormatGate } from './coordination/coordinator.ts'
+import type { Route } from './coordination/instance.ts'
 import { type ExecutorContext, Group } from './group.ts'
 import type { MemoryEstimate } from './group-memory.ts'
 import { LocalHost } from './local-host.ts'
@@ -55,7 +56,7 @@ export interface ExecutorOptions extends Pick<ExecutorContext, 'router' | 'clock
   readonly memoryBytes: number
   readonly logger: Logger
   /** Whether the store still leads the shard to which a request was routed. */
-  readonly leads: (request: ExecuteRequest) => boolean
+  readonly leads: (request: Route) => boolean
   readonly formats: FormatGate
   /** Reports a bug in the executor. Errors of application code never reach it. */
   readonly onFatal: (error: Error) => void
@@ -198,6 +199,11 @@ export class Executor {
     this.#sharesOf(command).add(command.request.tokenName, command.bytes)
     this.#queueOf(request.key).push(command)
     this.#sweeper ??= this.#context.clock.after(SWEEP_MS, this.#sweep)
+  }
+
+  /** Periodically deletes the catalog's entries of deleted queues. One store of the cluster must keep calling it. */
+  tidy(nowMs: number): void {
+    if (!this.#isDraining) this.#coordinator.catalog.tidy(nowMs)
   }
 
   /** The machines that had a fault in the last minute. */

@@ -41,7 +41,7 @@
  * Waiting for steps 3 and 4 without a limit would be simpler, but no gateway could then report the wait.
  */
 
-import { planPlacementShard, type StoreId } from '../../shard-map/index.ts'
+import { PLACEMENT_SHARD, planPlacementShard, type StoreId } from '../../shard-map/index.ts'
 import { type Logger, MemoryBudget, type RpcRecorder, sleep } from '../base/index.ts'
 import { Executor } from '../executor/index.ts'
 import { AuditLog } from '../features/audit/index.ts'
@@ -488,6 +488,9 @@ function createExecutor(options: NodeOptions, store: Store, router: StoreRouter)
   })
   store.executor = executor
   store.addService(() => ({
+    sweep(nowMs) {
+      if (store.replicas.get(PLACEMENT_SHARD)?.isLeader === true) executor.tidy(nowMs)
+    },
     conditions: () =>
       executor
         .failingMachines()

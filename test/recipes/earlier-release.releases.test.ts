@@ -1,11 +1,14 @@
 /** Clients of 0.7.0 and current clients share counters, locks, semaphores and queues, on either's stores. */
 import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
 import { after, before, describe, test } from 'node:test'
+import { z } from 'zod'
 import { fetchWire } from '../../src/client/http/transport/index.ts'
-import { clientScopeOf, openHttpClient } from '../../src/client/index.ts'
+import { type Client, clientScopeOf, openHttpClient } from '../../src/client/index.ts'
 import { connect, type openStore, type startStore as startMember } from '../../src/index.ts'
 import * as current from '../../src/recipes/index.ts'
 import { freePort } from '../../tools/dev/cluster/ports.ts'
+import { run } from '../support/cli/run.ts'
 import { startStore } from '../support/cluster/running-store.ts'
 import { EarlierBuild, RELEASES, reasonToSkip } from '../support/earlier-build.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
@@ -29,6 +32,31 @@ async function exchangeStoredJobs(one: current.Queue, other: current.Queue): Pro
       await job?.done()
     }
   }
+}
+
+/** An earlier store lacks the newer operations. Only those fail, and not silently. */
+async function assertWorkGoesOn(db: Client): Promise<void> {
+  const queue = new current.Queue(db, 'mails', POLICY).json(z.object({ key: z.string().default(randomUUID) }))
+  const refused = { code: 'NOT_READY', reason: 'upgrade-required' }
+  await Promise.all([db.put('unrelated', '1'), assert.rejects(queue.pause(), refused)])
+  const failOnce = async (thrown: Error): Promise<unknown[]> => {
+    const [stop, errors] = [new AbortController(), [] as unknown[]]
+    const onError = (error: unknown): void => {
+      errors.push(error)
+      stop.abort()
+    }
+    await queue.push({})
+    await queue.work(() => Promise.reject(thrown), { signal: stop.signal, onError })
+    return errors
+  }
+  const { dead } = await queue.counts()
+  await failOnce(new Error('451'))
+  assert.equal((await queue.counts()).dead, dead + 1)
+  const errors = await failOnce(new current.PermanentError('550'))
+  assert.partialDeepStrictEqual(
+    errors.map((error) => ({ ...Object(error) })),
+    [{ name: 'PermanentError' }, refused],
+  )
 }
 
 describe('release 0.7.0', { skip: reasonToSkip(RELEASES['0.7.0']) }, () => {
@@ -118,7 +146,7 @@ describe('release 0.7.0', { skip: reasonToSkip(RELEASES['0.7.0']) }, () => {
     await queue.schedule('yearly', { cron: '* * * * * *' }, 'tick')
     const stop = new AbortController()
     await old.work(() => queue.unschedule('yearly').then(() => stop.abort()), { signal: stop.signal })
-    assert.equal(await db.count({ prefix: 'q/' }), 1)
+    assert.deepEqual(await Array.fromAsync(db.text().keys({ prefix: 'q/' })), ['q/last', 'q/paused'])
   })
 
   test('its client drains a queue whose name is too long, or the keys can be moved to a shorter one', async (t) => {
@@ -165,5 +193,11 @@ describe('release 0.7.0', { skip: reasonToSkip(RELEASES['0.7.0']) }, () => {
       await using snapshot = await http.snapshot()
       assert.deepEqual(await http.get('n'), await snapshot.get('n'))
     }
+
+    await using http = await connect(`http://${member.address}`)
+    await assertWorkGoesOn(http)
+    await assertWorkGoesOn(db)
+    const dead = await run(['queue', 'dead', 'mails', '-e', `http://${member.address}`])
+    assert.partialDeepStrictEqual(JSON.parse(dead.stdout), { jobs: [{ state: 'dead' }, { state: 'dead' }] })
   })
 })

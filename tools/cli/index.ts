@@ -24,7 +24,7 @@ export {
   shortBytes,
   shortDuration,
 } from './output.ts'
-export { printable } from './printable.ts'
+export { forStream, printable } from './printable.ts'
 export {
   type Elsewhere,
   isDuration,

@@ -10,6 +10,13 @@ export function printable(text: string, encoding: 'utf8' | 'base64' = 'utf8'): s
   return bytes.toString('latin1').replace(/[^ -~]/g, escapeCharacter)
 }
 
+/** Escapes JSON or CSV for a terminal, in the notation of JSON. Files and pipes receive the exact text. */
+export function forStream({ isTTY }: { readonly isTTY?: boolean }, text: string): string {
+  if (isTTY !== true) return text
+  const escapeUnit = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`
+  return text.replace(UNPRINTABLE, (each) => (each === '\n' ? each : each.split('').map(escapeUnit).join('')))
+}
+
 export const UNPRINTABLE = /[\p{Cc}\p{Cf}\p{Co}\p{Cs}\p{Zl}\p{Zp}]/gu
 
 function escapeCharacter(character: string): string {

@@ -16,16 +16,23 @@ export function unsupportedGateway({ endpoints }: Session, release = 'an earlier
   return new CliError(EXIT.failed, 'NOT_READY', message, [], hint, 'upgrade-required')
 }
 
-export async function requireSupportedGateway(session: Session, untilMs?: number): Promise<void> {
+/** Returns the gateway's release. */
+export async function requireSupportedGateway(session: Session, untilMs?: number): Promise<string> {
   const { version } = (await session.getJson<{ readonly version: string }>('/version', untilMs)).document
   if (version !== BUNDLED_RELEASE && isUnsupportedRelease(version)) throw unsupportedGateway(session, version)
+  return version
 }
 
-/** Returns the error to report. An unsupported gateway lacks routes, or omits fields of its responses. */
+/** Returns the error to report. An earlier gateway lacks routes, and an unsupported one also omits fields of responses. */
 export async function explainFailure(session: Session, error: unknown): Promise<unknown> {
   if (!(error instanceof TypeError) && !(error instanceof CliError && error.code === 'ROUTE_NOT_FOUND')) return error
   return await requireSupportedGateway(session, session.context.clock.nowMs() + DIAGNOSIS_MS).then(
-    () => error,
+    (release) => (error instanceof CliError && release === OLDEST_RELEASE ? lacksCommand(session) : error),
     (cause: unknown) => (cause instanceof CliError && cause.reason === 'upgrade-required' ? cause : error),
   )
+}
+
+function lacksCommand({ endpoints }: Session): CliError {
+  const message = `the gateway at ${endpoints.join(',')} runs release ${OLDEST_RELEASE}, which lacks this command`
+  return new CliError(EXIT.failed, 'NOT_READY', message, [], 'upgrade that gateway', 'upgrade-required')
 }

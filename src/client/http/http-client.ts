@@ -36,7 +36,13 @@ import type { Key } from '../../../shard-map/index.ts'
 import { EMPTY_BYTES, LIMITS, latin1ToBytes, parseTraceParent, present, utf8Encode } from '../../base/index.ts'
 import type { KvCondition, KvOperation } from '../../machine/index.ts'
 import { type AttachedRange, turnParameter } from '../../protocol/calls/index.ts'
-import { hasValue, isQuery, routingKeyOf, targetFieldOf } from '../../protocol/coordination/index.ts'
+import {
+  hasValue,
+  isQuery,
+  type OperationName,
+  routingKeyOf,
+  targetFieldOf,
+} from '../../protocol/coordination/index.ts'
 import { type ErrorValue, FlotillaError } from '../../protocol/error-api/index.ts'
 import type { MachineCommand } from '../../protocol/index.ts'
 import type { TxnRequest, WatchRequest } from '../../router/index.ts'
@@ -113,6 +119,20 @@ export interface JsonPage<Field = string> {
   readonly next: string | null
   readonly stalenessMs: string | undefined
 }
+
+/** The operations that the previous release lacks. */
+const NEW_OPERATIONS: readonly OperationName[] = [
+  'queues/describe',
+  'queues/fail',
+  'queues/jobs',
+  'queues/keep-defaults',
+  'queues/list',
+  'queues/pause',
+  'queues/resume',
+  'queues/schedule',
+  'queues/schedules',
+  'queues/unschedule',
+]
 
 export class HttpClient extends BaseClient {
   /** `urls` are base URLs such as `http://127.0.0.1:8080`. */
@@ -299,7 +319,8 @@ export class HttpBackend implements Backend {
       isPoll: 'wait' in fields && fields.wait !== 0,
       isRenewal: name === 'locks/release',
     }
-    const { response } = await this.#send(request, call, routingKeyOf(name, target))
+    const channel = NEW_OPERATIONS.includes(name) ? this.#direct : this.#batched
+    const { response } = await this.#send(request, call, routingKeyOf(name, target), channel)
     if (response.json === undefined) throw responseError(response, isWrite)
     return response.json
   }
@@ -459,9 +480,9 @@ export class HttpBackend implements Backend {
     throw responseError(result, false)
   }
 
-  #send(request: Request, call: CallContext, routingKey?: Key): Promise<Reply> {
+  #send(request: Request, call: CallContext, routingKey?: Key, channel = this.#batched): Promise<Reply> {
     const send = call.idempotencyKey === undefined ? sendOnce : sendIdempotent
-    return send(this.#batched, withContext(request, call, routingKey))
+    return send(channel, withContext(request, call, routingKey))
   }
 }
 

@@ -29,14 +29,14 @@ export interface FormatGate {
 }
 
 export class Coordinator {
+  readonly catalog: Catalog
   readonly #context: InstanceContext
   readonly #formats: FormatGate
-  readonly #catalog: Catalog
   readonly #instances = new Map<string, Instance>()
 
   constructor(context: Omit<InstanceContext, 'finished'>, formats: FormatGate) {
     this.#formats = formats
-    this.#catalog = new Catalog(context)
+    this.catalog = new Catalog(context)
     this.#context = { ...context, finished: new FinishedRequests() }
   }
 
@@ -59,12 +59,11 @@ export class Coordinator {
     // A leader of an earlier format would deliver from a paused queue, and release no schedule's job.
     const needsFormat = name === 'queues/pause' || name === 'queues/schedule'
     const rejection = needsFormat ? this.#formats.rejection(FORMAT_QUEUE_CONTROL, request.shard) : undefined
-    if (name.startsWith('queues/') && name !== 'queues/list')
-      this.#catalog.noteUse(request.key, () => layoutOf(request))
+    if (name.startsWith('queues/') && !isQuery(name)) this.catalog.noteUse(request.key, () => layoutOf(request))
     if (rejection !== undefined) command.fail(rejection)
     else if (!isQuery(name)) this.#instanceOf(request).submit(command, operation)
     else
-      runQuery(this.#context, this.#catalog, layoutOf(request), operation as Operation<QueryName>, command)
+      runQuery(this.#context, this.catalog, layoutOf(request), operation as Operation<QueryName>, command)
         .then(
           (result) => command.complete({ kind: 'result', json: JSON.stringify(result) }),
           (error: unknown) => command.fail(asFlotillaError(error)),
@@ -103,7 +102,7 @@ export class Coordinator {
   #queueOf(keys: QueueLayout): QueueResource {
     const { clock, random } = this.#context
     const storesDetails = (): boolean => this.#formats.isExpected(FORMAT_QUEUE_CONTROL)
-    return new QueueResource(keys, { clock, random, storesDetails, enter: () => this.#catalog.enter(keys) })
+    return new QueueResource(keys, { clock, random, storesDetails, enter: () => this.catalog.enter(keys) })
   }
 }
 

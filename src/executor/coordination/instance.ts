@@ -21,10 +21,12 @@ const OPEN_AFTER_MS = 500
 const UNUSED_MS = 5_000
 const BUSY_EVENTS = 32
 
+export type Route = Pick<ExecuteRequest, 'shard' | 'rangeEpoch'>
+
 export interface InstanceContext extends ExecutorContext {
   readonly finished: FinishedRequests
   /** Whether this store still leads the shard to which the request was routed. */
-  leads(request: ExecuteRequest): boolean
+  leads(request: Route): boolean
   onFatal(error: Error): void
 }
 
@@ -103,6 +105,8 @@ export class Instance {
   /** Makes the next round reject the operations that add data, so that the others can commit. */
   #diskFull: FlotillaError | undefined
   #usedMs = 0
+  /** That of the last request. */
+  #route: Route | undefined
 
   constructor(context: InstanceContext, key: Key, resource: Resource) {
     this.#context = context
@@ -117,6 +121,8 @@ export class Instance {
 
   submit(command: Command, operation: Operation): void {
     const { clock, finished } = this.#context
+    const { shard, rangeEpoch } = command.request
+    this.#route = { shard, rangeEpoch }
     if (operation.name === 'locks/acquire' || operation.name === 'queues/take') {
       if (finished.includes(operation as Poll)) command.complete(RETRY)
       else this.#waiters.add(command, operation as Poll, clock.nowMs())
@@ -134,7 +140,10 @@ export class Instance {
     const hasChanged = this.#monitor.check(nowMs, hasWaiters)
     if (hasChanged) this.#resource.invalidate?.()
     if (hasWaiters && (hasLeft || hasChanged || this.#resource.isDue)) this.#wake()
-    return hasWaiters || this.#isRunning || nowMs - this.#usedMs < this.#resource.retentionMs
+    const alarmMs = this.#alarmMs
+    if (alarmMs !== undefined && !this.#isRunning && this.#context.clock.wallMs() >= alarmMs) this.#wake()
+    const isNeeded = hasWaiters || this.#isRunning || alarmMs !== undefined
+    return isNeeded || nowMs - this.#usedMs < this.#resource.retentionMs
   }
 
   /** Makes the waiters poll again, which takes them to the next leader. */
@@ -146,6 +155,13 @@ export class Instance {
     this.#expire(Number.POSITIVE_INFINITY, errorOf)
     this.dismissWaiters()
     this.#monitor.close()
+    this.#route = undefined
+  }
+
+  /** A former leader must not compete with its successor. */
+  get #alarmMs(): number | undefined {
+    const { alarmMs } = this.#resource
+    return alarmMs !== undefined && this.#route !== undefined && this.#context.leads(this.#route) ? alarmMs : undefined
   }
 
   #expire(nowMs: number, errorOf: (outcome: Outcome) => ErrorValue): void {
@@ -179,7 +195,7 @@ export class Instance {
         else clock.after(1 + random.below(exponentialBackoffMs(this.#conflicts, 1, BACKOFF_MS_MAX)), resolve)
       })
       this.#needsRound = false
-      if (this.#queued.length + this.#waiters.size > 0) await this.#step()
+      if (this.#queued.length + this.#waiters.size > 0 || this.#alarmMs !== undefined) await this.#step()
       this.#queued = this.#queued.filter(({ command }) => !command.hasResponse)
     }
     this.#isRunning = false

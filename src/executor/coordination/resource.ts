@@ -20,6 +20,8 @@ export interface Resource {
   readonly retentionMs: number
   /** Whether time alone may have made it available. */
   readonly isDue: boolean
+  /** While this is defined, it needs a round at this wall time even if nobody calls or waits. */
+  readonly alarmMs?: number | undefined
   /** Notes that another writer may have changed its keys. */
   invalidate?(): void
   /** After a conflict, a round must read what it would otherwise assume. */
@@ -33,8 +35,8 @@ export interface Evaluation {
   apply(operation: Operation): Promise<object>
   /** The stored grants. They may be omitted unless `isRequired`. */
   grants(isRequired: boolean): AsyncIterable<StoredGrant>
-  /** Notes that a caller has been waiting for this long. */
-  noteWait?(poll: Poll, waitedMs: number): void
+  /** Precedes the grants. `waitedMs` is the longest wait of the callers that are polling, if there are any. */
+  prepare?(waitedMs: number | undefined): Promise<void>
   /** Whether `count` grants are possible. `demand` is the expected total. Unless `isExact`, false may rest on hints. */
   has(count: number, demand: number, isExact: boolean): Promise<boolean>
   /** Requires that `has` returned true. Returns undefined if the candidates turned out to be unusable. */

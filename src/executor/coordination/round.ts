@@ -154,9 +154,8 @@ export class Round {
     const polls = [...this.#polls.values()]
     const isExact = polls.some(({ open }) => open !== undefined && !open.poll.wait)
     let demand = polls.reduce((sum, { open }) => sum + limitOf(open), 0)
-    const nowMs = this.#context.clock.nowMs()
-    for (const { waiter, open } of polls)
-      if (open !== undefined) evaluation.noteWait?.(open.poll, nowMs - waiter.sinceMs)
+    const first = polls.find(({ open }) => open !== undefined)?.waiter
+    await evaluation.prepare?.(first && this.#context.clock.nowMs() - first.sinceMs)
     // Kept for earlier waiters that are between two polls. A last poll ignores them, since they may be dead.
     let reserved = 0
     let isExhausted = false

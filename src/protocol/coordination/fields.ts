@@ -51,7 +51,6 @@ export const OPERATION_FIELDS: { readonly [Name in OperationName]: Record<keyof 
     maxAttempts: integer('Deliveries after which a job becomes a dead letter; unlimited by default', 1),
     backoff: duration('Milliseconds until a returned job is available, doubled for each further attempt'),
     maxBackoff: duration('The longest backoff in milliseconds; one hour by default'),
-    busy: duration('Milliseconds for which the worker ran jobs since its last take. Schedules skip no time in them'),
   },
   'queues/done': { receipt },
   'queues/renew': { receipt, ttl },

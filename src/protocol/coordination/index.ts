@@ -30,6 +30,7 @@ export {
   decodeReceipt,
   encodeJobState,
   idIn,
+  isPause,
   type JobState,
   numberIn,
   padded,

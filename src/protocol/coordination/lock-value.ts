@@ -15,6 +15,8 @@ interface LockValue {
   readonly ttl?: number | undefined
   /** For a job: its backoff in milliseconds, or undefined on its last attempt. */
   readonly backoff?: number | undefined
+  /** For a job: when it was taken, in Unix milliseconds. */
+  readonly since?: number | undefined
 }
 
 export function encodeLock(lock: LockValue): string {
@@ -24,13 +26,14 @@ export function encodeLock(lock: LockValue): string {
 /** Returns undefined if the value was not written by a lock. */
 export function decodeLock(value: Uint8Array): LockValue | undefined {
   try {
-    const { holder, id, ttl, backoff } = JSON.parse(utf8Decode(value) ?? '')
+    const { holder, id, ttl, backoff, since } = JSON.parse(utf8Decode(value) ?? '')
     if (typeof id !== 'string') return undefined
     return {
       holder: typeof holder === 'string' ? holder : undefined,
       id,
       ...(Number.isInteger(ttl) && ttl >= 1 && ttl <= LIMITS.ttlSecondsMax ? { ttl } : {}),
       ...(typeof backoff === 'number' && backoff >= 0 && backoff <= LIMITS.delayMsMax ? { backoff } : {}),
+      ...(Number.isSafeInteger(since) ? { since } : {}),
     }
   } catch {
     // The value is not a JSON object.

@@ -50,7 +50,6 @@ export interface Arguments {
     readonly maxAttempts?: number | undefined
     readonly backoff?: number | undefined
     readonly maxBackoff?: number | undefined
-    readonly busy?: number | undefined
   }
   'queues/done': { readonly receipt: string }
   'queues/renew': { readonly receipt: string; readonly ttl?: number | undefined }

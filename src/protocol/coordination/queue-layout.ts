@@ -9,7 +9,7 @@
  *   dead/<unique>/[<id>/]<attempts>                   the value of a dead letter
  *   ids/<id>                                          the job's relative key, unless its id implies that
  *   details/<unique>                                  the details of a job in `scheduled/` or `dead/`, if it has any
- *   paused                                            the time at which the queue was paused
+ *   paused                                            the time at which the queue was paused, or 0 once it was resumed
  *   schedules/<name>                                  the definition of a schedule, as JSON
  *   upcoming/<next time>/<name>                       the value of a schedule's jobs
  *
@@ -175,6 +175,11 @@ export function padded(number: number): string {
 /** Reads a stored number, or the last segment of a key. Anything else counts as 0. */
 export function numberIn(bytes: Uint8Array | undefined): number {
   return toCount(bytes && bytesToLatin1(bytes).split('/').at(-1))
+}
+
+/** Reads the key `paused`. A resume keeps that key, so that a restore of missing keys cannot bring the pause back. */
+export function isPause(value: Uint8Array | undefined): boolean {
+  return numberIn(value) > 0
 }
 
 function toCount(text: string | undefined): number {

@@ -1,132 +1,141 @@
 /**
  * Makes every attempt of a typed job see the same defaults. A schema generates them anew in each validation, so the first
- * worker stores those that it received, before it runs the handler. Later workers add them to the JSON before validating.
+ * worker stores those that it received, before it runs the handler. Later workers add them to the JSON before validating,
+ * so that derived fields follow, and put them in the output, in case the schema rejects or transforms them.
  *
- * A *default* is a field that the schema's output has and its input lacks. It is kept only if the schema, given it as
- * input, yields the same output again. Filling in the defaults at the push instead would miss the jobs of other producers,
- * give all jobs of a schedule the same ones, and make a repeated push differ from the first.
+ * A *default* is a field that the schema adds or replaces. It is kept if further validations give it another value, or if it
+ * fills a gap and may be a time. A constant or a conversion thus costs no request. Nothing here can fail a job.
+ *
+ * Filling in the defaults at the push instead would miss the jobs of other producers, give all jobs of a schedule the same
+ * ones, and make a repeated push differ from the first.
  */
-import { LIMITS } from '../../base/index.ts'
+import { isDate, isPromise, LIMITS } from '../../base/index.ts'
 import type { Schema } from '../../client/index.ts'
 
-type Path = readonly (string | number)[]
+type Path = readonly string[]
 type Default = readonly [path: Path, value: unknown]
-type Fields = Record<string | number, unknown>
+type Fields = Record<string, unknown>
+
+const DEPTH_MAX = 64
+/** A random choice among few values often repeats, so a small job with a synchronous schema is validated several times. */
+const REPEATS_MAX = 12
+const REPEATED_BYTES_MAX = 16 * 1024
+/** A Unix time, a year or a time of day. The clock may not advance between validations. */
+const TIME = /\d{9}|(?<!\d)2[01]\d\d|\d:\d\d/
+/** The only fields of the objects that stand for dates and big integers. */
+const DATE = '\0date'
+const BIGINT = '\0bigint'
 
 /** The stored JSON of a job, with the defaults that are kept for it. */
 export class DefaultedInput<Value> {
   readonly #schema: Schema<Value, unknown>
   readonly #parse: () => unknown
-  #kept: readonly Default[]
+  readonly #kept: string | undefined
+  #acceptsKept = false
 
   /** `parse` returns a new copy each time, because a schema may change its input. */
   constructor(schema: Schema<Value, unknown>, parse: () => unknown, kept: string | undefined) {
     this.#schema = schema
     this.#parse = parse
-    this.#kept = parseDefaults(kept)
+    this.#kept = kept
   }
 
-  /** Returns undefined if no defaults are kept, or if this schema rejects them, as an earlier version may. */
+  /** Returns undefined if no defaults are kept, or if the schema rejects them as input. */
   async validateKept(): Promise<{ readonly value: Value } | undefined> {
-    const result = this.#kept.length === 0 ? undefined : await this.#validate([])
-    if (result === undefined) this.#kept = []
+    const result = this.#kept === undefined ? undefined : await this.#validate(true)
+    this.#acceptsKept = result !== undefined
     return result
   }
 
-  /** Returns the defaults to store so that later validations yield `output`, or undefined if there are no new ones. */
-  async toKeep(output: Value): Promise<string | undefined> {
-    let added = missingFields(this.#input([]), output, [])
-    if (added.length > 0 && this.#text(added).length > LIMITS.jobDefaultsCharsMax) {
-      const varying = await this.#varyingFields([], output)
-      added = added.filter(([path]) => varying?.some((each) => isWithin(each, path)))
+  /** Replaces the generated fields of `output` with the kept ones, unless another version of the schema has another type. */
+  restore(output: Value): void {
+    for (const [path, value] of parseDefaults(this.#kept)) {
+      const [parent, name] = [fieldAt(output, path.slice(0, -1)), path.at(-1) as string]
+      const generated = ownField(parent, name)
+      if (generated !== undefined && Object(generated).constructor === Object(value).constructor)
+        Reflect.set(parent as Fields, name, value)
     }
-    if (added.length > 0) added = await this.#reproducible(added, output)
-    const text = added.length === 0 ? undefined : this.#text(added)
-    return text !== undefined && text.length <= LIMITS.jobDefaultsCharsMax ? text : undefined
   }
 
-  /** Omits the fields that the schema does not accept as input, or computes anew. */
-  async #reproducible(added: Default[], output: Value): Promise<Default[]> {
-    if ((await this.#varyingFields(added, output))?.length === 0) return added
-    const usable: Default[] = []
-    const omitted: Path[] = []
-    // The elements of an array share one verdict, so the number of validations depends only on the schema.
-    for (const group of Map.groupBy(added, ([path]) => shapeOf(path)).values()) {
-      const varying = await this.#varyingFields(group, output)
-      const paths = group.map(([path]) => path)
-      if (varying?.every((each) => !paths.some((path) => isWithin(each, path)))) usable.push(...group)
-      else omitted.push(...paths)
+  /** Returns the defaults to store, or undefined if there are no new ones. Those nearest to the top fill the limit first. */
+  async toKeep(output: Value, inputBytes: number): Promise<string | undefined> {
+    const [input, kept] = [this.#withKept(), parseDefaults(this.#kept)]
+    const keptPaths = new Set(kept.map(([path]) => JSON.stringify(path)))
+    let constant = changedFields(input, output).filter(([path]) => !keptPaths.has(JSON.stringify(path)))
+    let varying: Default[] = []
+    let repeats = Math.min(REPEATS_MAX, Math.ceil(REPEATED_BYTES_MAX / inputBytes))
+    while (constant.length > 0 && repeats-- > 0) {
+      const result = this.#validate(this.#acceptsKept)
+      // An asynchronous schema may send requests.
+      if (isPromise(result)) repeats = 0
+      const other = (await result)?.value
+      const groups = Map.groupBy(constant, ([path, value]) => isSame(value, fieldAt(other, path)))
+      constant = groups.get(true) ?? []
+      varying = varying.concat(groups.get(false) ?? [])
     }
-    const varying = usable.length === 0 ? undefined : await this.#varyingFields(usable, output)
-    return varying?.every((each) => omitted.some((path) => isWithin(each, path))) ? usable : []
+    const times = constant.filter(([path, value]) => fieldAt(input, path) == null && TIME.test(encode(value) ?? ''))
+    const entries = kept.flatMap((each) => encode(each) ?? [])
+    const keptCount = entries.length
+    let chars = `[${entries}]`.length
+    for (const each of varying.concat(times).sort(([one], [other]) => one.length - other.length)) {
+      const entry = encode(each)
+      if (entry === undefined || chars + entry.length >= LIMITS.jobDefaultsCharsMax) continue
+      entries.push(entry)
+      chars += entry.length + 1
+    }
+    return entries.length > keptCount ? `[${entries}]` : undefined
   }
 
-  /** Where a validation with these defaults differs from `output`. Undefined if it fails. */
-  async #varyingFields(added: readonly Default[], output: Value): Promise<Path[] | undefined> {
-    const result = await this.#validate(added)
-    return result && differences(result.value, output, [])
+  /** Returns undefined if the schema rejects the input or throws. */
+  #validate(withKept: boolean): Valid<Value> | Promise<Valid<Value>> {
+    try {
+      const result = this.#schema['~standard'].validate(withKept ? this.#withKept() : this.#parse())
+      if (!isPromise(result)) return result.issues === undefined ? result : undefined
+      return result.then(
+        (settled) => (settled.issues === undefined ? settled : undefined),
+        () => undefined,
+      )
+    } catch {
+      // The validation of the stored JSON alone decides whether the job is valid.
+      return undefined
+    }
   }
 
-  async #validate(added: readonly Default[]): Promise<{ readonly value: Value } | undefined> {
-    const result = await this.#schema['~standard'].validate(this.#input(added))
-    return result.issues === undefined ? result : undefined
-  }
-
-  #input(added: readonly Default[]): unknown {
+  #withKept(): unknown {
     const input = this.#parse()
-    if (this.#kept.length + added.length === 0) return input
-    for (const [path, value] of parseDefaults(this.#text(added))) {
-      const parent = path.slice(0, -1).reduce(ownField, input)
-      const name = path.at(-1) as string
+    for (const [path, value] of parseDefaults(this.#kept)) {
+      const [parent, name] = [fieldAt(input, path.slice(0, -1)), path.at(-1) as string]
       if (isRecord(parent) && !Object.hasOwn(parent, name))
         Object.defineProperty(parent, name, { value, enumerable: true, writable: true, configurable: true })
     }
     return input
   }
-
-  #text(added: readonly Default[]): string {
-    return JSON.stringify([...this.#kept, ...added])
-  }
 }
 
-function parseDefaults(text: string | undefined): Default[] {
-  if (text === undefined) return []
-  try {
-    const defaults: unknown = JSON.parse(text)
-    return Array.isArray(defaults) ? defaults.filter((each) => Array.isArray(each) && Array.isArray(each[0])) : []
-  } catch {
-    // A worker in another language has stored text of its own.
-    return []
-  }
-}
+type Valid<Value> = { readonly value: Value } | undefined
 
-function missingFields(input: unknown, output: unknown, path: Path): Default[] {
-  return (childrenOfBoth(input, output) ?? []).flatMap((name): Default[] => {
+function changedFields(input: unknown, output: unknown, path: Path = [], found: Default[] = []): Default[] {
+  for (const name of path.length < DEPTH_MAX && areAlike(input, output) ? Object.keys(output as Fields) : []) {
     const [given, value] = [ownField(input, name), ownField(output, name)]
-    if (given !== undefined) return typeof given === 'object' ? missingFields(given, value, [...path, name]) : []
-    return jsonOf(value) === undefined ? [] : [[[...path, name], value]]
-  })
+    if (areAlike(given, value)) changedFields(given, value, [...path, name], found)
+    else if (value !== undefined && value !== given) found.push([[...path, name], value])
+  }
+  return found
 }
 
-/** Compares other objects than arrays and records, such as dates, by their JSON. */
-function differences(one: unknown, other: unknown, path: Path): Path[] {
-  const names = childrenOfBoth(one, other)
-  if (names !== undefined)
-    return names.flatMap((name) => differences(ownField(one, name), ownField(other, name), [...path, name]))
-  const isSame =
-    Object.is(one, other) || (typeof one === typeof other && typeof one === 'object' && jsonOf(one) === jsonOf(other))
-  return isSame ? [] : [path]
+/** Whether both are records, or arrays of one length. */
+function areAlike(one: unknown, other: unknown): boolean {
+  return Array.isArray(one) && Array.isArray(other) ? one.length === other.length : isRecord(one) && isRecord(other)
 }
 
-/** Undefined unless both are records, or arrays of one length. */
-function childrenOfBoth(one: unknown, other: unknown): Path | undefined {
-  if (Array.isArray(one) && Array.isArray(other)) return one.length === other.length ? [...one.keys()] : undefined
-  return isRecord(one) && isRecord(other) ? [...new Set([...Object.keys(one), ...Object.keys(other)])] : undefined
+function fieldAt(root: unknown, path: Path): unknown {
+  return path.reduce(ownField, root)
 }
 
-function ownField(parent: unknown, name: string | number): unknown {
-  return typeof parent === 'object' && parent !== null && Object.hasOwn(parent, name)
-    ? (parent as Fields)[name]
+/** Runs no getter. */
+function ownField(parent: unknown, name: string): unknown {
+  return typeof parent === 'object' && parent !== null
+    ? Object.getOwnPropertyDescriptor(parent, name)?.value
     : undefined
 }
 
@@ -134,19 +143,41 @@ function isRecord(value: unknown): value is Fields {
   return typeof value === 'object' && value !== null && [Object.prototype, null].includes(Object.getPrototypeOf(value))
 }
 
-function isWithin(path: Path, ancestor: Path): boolean {
-  return ancestor.every((name, i) => path[i] === name)
+function isSame(one: unknown, other: unknown): boolean {
+  return typeof one === 'object' ? encode(one) === encode(other) : Object.is(one, other)
 }
 
-function shapeOf(path: Path): string {
-  return JSON.stringify(path.map((name) => (typeof name === 'number' ? 0 : name)))
-}
-
-function jsonOf(value: unknown): string | undefined {
+/** Returns undefined unless the value consists of JSON values, dates and big integers. */
+function encode(root: unknown): string | undefined {
   try {
-    return JSON.stringify(value)
+    return JSON.stringify(root, function (this: Fields, name) {
+      const value = this[name]
+      if (isDate(value)) return { [DATE]: value.getTime() }
+      if (typeof value === 'bigint') return { [BIGINT]: String(value) }
+      const isScalar = value == null || ['string', 'boolean'].includes(typeof value) || Number.isFinite(value)
+      if (isScalar || Array.isArray(value) || isRecord(value)) return value
+      throw new TypeError('the value would not be read back')
+    })
   } catch {
-    // The value has a bigint or a cycle.
+    // It can also have a cycle, or be too deep.
     return undefined
   }
+}
+
+function parseDefaults(text: string | undefined): Default[] {
+  if (text === undefined) return []
+  try {
+    const defaults: unknown = JSON.parse(text, (_, value) => {
+      if (value?.[BIGINT] !== undefined) return BigInt(value[BIGINT])
+      return value?.[DATE] === undefined ? value : new Date(value[DATE])
+    })
+    return Array.isArray(defaults) ? defaults.filter((each) => Array.isArray(each) && isPath(each[0])) : []
+  } catch {
+    // A worker in another language has stored text of its own.
+    return []
+  }
+}
+
+function isPath(path: unknown): boolean {
+  return Array.isArray(path) && path.length > 0 && path.every((name) => typeof name === 'string')
 }

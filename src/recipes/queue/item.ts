@@ -73,10 +73,18 @@ export function itemOf(delivery: Delivery, link: QueueLink, keys: Layout): Taken
     leaseOf(lock)
     return (await link.call(name, { receipt, ...fields } as Arguments[Name])).ok
   }
+  /** A gateway of the previous release rejects the field `error`. The job must still return. */
+  const sendEnding = (name: Ending, fields: Return): Promise<boolean> =>
+    send(name, fields).catch((rejection: unknown) => {
+      const { error, ...others } = fields
+      const isRejected = rejection instanceof FlotillaError && rejection.code === 'INVALID_ARGUMENT'
+      if (error === undefined || !isRejected) throw rejection
+      return send(name, others)
+    })
   const finish = async (name: Ending, fields: Return = {}): Promise<boolean> => {
     if (isFinished) return false
     try {
-      const ok = await whileHeld(lock, () => send(name, fields))
+      const ok = await whileHeld(lock, () => sendEnding(name, fields))
       if (ok) finished()
       return ok
     } catch (error) {
@@ -89,9 +97,9 @@ export function itemOf(delivery: Delivery, link: QueueLink, keys: Layout): Taken
   }
   /** Set once the lease has ended under throttling. An ordinary return must not overtake it. */
   let refunding: Promise<unknown> | undefined
-  const giveBack = (fields: Return, name: Ending = 'queues/give-back'): Promise<unknown> =>
+  const giveBack = (fields: Return): Promise<unknown> =>
     refunding ??
-    finish(name, fields).catch((error: unknown) => {
+    finish('queues/give-back', fields).catch((error: unknown) => {
       // The move is atomic, so the item is in either its old position or the new one.
       if (!(error instanceof FlotillaError)) throw error
     })
@@ -118,7 +126,7 @@ export function itemOf(delivery: Delivery, link: QueueLink, keys: Layout): Taken
     },
     async fail(error, ...extra: unknown[]) {
       rejectArguments('fail', extra)
-      await giveBack(errorField(error), 'queues/fail')
+      return refunding === undefined && (await finish('queues/fail', errorField(error)))
     },
     doneIn(transaction, ...extra: unknown[]) {
       rejectArguments('doneIn', extra)

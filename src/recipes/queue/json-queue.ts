@@ -51,7 +51,8 @@ export function jsonQueue<Value, Input>(
     const { kept, keep } = defaultsOf(job) ?? {}
     const input = new DefaultedInput(schema, () => unvalidated.decode(bytes, id), kept)
     const { value } = (await input.validateKept()) ?? { value: await codec.decode(bytes, id) }
-    const defaults = keep && (await input.toKeep(value))
+    input.restore(value)
+    const defaults = keep && (await input.toKeep(value, bytes.length))
     if (defaults !== undefined) await keep?.(defaults)
     return value
   }

@@ -15,7 +15,7 @@ import {
   toValue,
   txScopeOf,
 } from '../../client/index.ts'
-import { type DeliveredJob, decodeReceipt } from '../../protocol/coordination/index.ts'
+import { type DeliveredJob, decodeReceipt, isPause } from '../../protocol/coordination/index.ts'
 import { clusterReplaced, FlotillaError } from '../../protocol/error-api/index.ts'
 import { REQUEST_OPTIONS, rejectArguments, world } from '../coordination.ts'
 import { itemOf, type TakenItem } from './item.ts'
@@ -228,9 +228,9 @@ export class Queue {
       count(due),
       count({ prefix: keys.scheduled, start: due.end }),
       count({ prefix: keys.dead }),
-      count({ start: keys.paused, end: `${keys.paused}\0` }),
+      this.#client.get(keys.paused, options).then(isPause),
     ])
-    return { waiting: Math.max(0, items - active) + ready, active, delayed, dead, ...(paused > 0 && { paused: true }) }
+    return { waiting: Math.max(0, items - active) + ready, active, delayed, dead, ...(paused && { paused }) }
   }
 
   /**
@@ -263,7 +263,7 @@ export class Queue {
     return (await this.#link.call('queues/time', {}, request)).time
   }
 
-  async #take(options: LockOptions, limit: number, busy?: number): Promise<TakenItem[]> {
+  async #take(options: LockOptions, limit: number): Promise<TakenItem[]> {
     toCallOptions('lock', options)
     if (options.ttl === undefined)
       throw invalidArgument('take must have a ttl: the seconds after which the item of a dead worker is redelivered')
@@ -272,7 +272,7 @@ export class Queue {
     try {
       // A scope tracks one lock per call.
       await scope.track(options, async (linked): Promise<Partial<TakenItem>> => {
-        jobs = await this.#takeFromLeader(scope, linked, limit, busy)
+        jobs = await this.#takeFromLeader(scope, linked, limit)
         return jobs[0] ?? {}
       })
       for (const job of jobs.slice(1)) await scope.track({ ttl: options.ttl }, async () => job)
@@ -283,15 +283,10 @@ export class Queue {
     }
   }
 
-  async #takeFromLeader(
-    { locks }: ClientScope,
-    options: LockOptions,
-    limit: number,
-    busy?: number,
-  ): Promise<TakenItem[]> {
+  async #takeFromLeader({ locks }: ClientScope, options: LockOptions, limit: number): Promise<TakenItem[]> {
     const link = this.#link
     const { ttl, holder, wait = 0, ...request } = options
-    const fields = { ttl, holder: holder?.toWellFormed(), wait, limit, busy, ...this.#policy.fields }
+    const fields = { ttl, holder: holder?.toWellFormed(), wait, limit, ...this.#policy.fields }
     const grant = await locks.leader.wait('queues/take', link.target, fields, request)
     const receivedMs = locks.nowMs()
     const halfTtlMs = 500 * ttl

@@ -144,10 +144,10 @@ export interface Item<Value = OwnedBytes> extends JobHistory {
    */
   giveBack(options?: GiveBackOptions): Promise<void>
   /**
-   * Makes the item a dead letter, whatever attempts remain, with `error` as its `lastError`. If the cluster is unreachable,
-   * the item is delivered again instead.
+   * Makes the item a dead letter, whatever attempts remain, with `error` as its `lastError`. Returns false if the delivery
+   * is stale. If it rejects, as with NOT_READY during an upgrade from 0.7.0, the item returns when its lease expires.
    */
-  fail(error?: unknown): Promise<void>
+  fail(error?: unknown): Promise<boolean>
 }
 
 /** An item that has used all its attempts, or failed for good. Both methods return false if it is no longer a dead letter. */

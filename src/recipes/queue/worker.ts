@@ -8,7 +8,6 @@ import { webTimers } from '../../client/http/transport/index.ts'
 import { invalidArgument, type LockOptions, rejectUnknownFields, toCallOptions } from '../../client/index.ts'
 import { isTransient, TAKE_JOBS_MAX } from '../../protocol/coordination/index.ts'
 import { isClusterReplaced } from '../../protocol/error-api/index.ts'
-import { world } from '../coordination.ts'
 import { errorText, PermanentError } from './failure.ts'
 import { isThrottled, staleDelivery, type TakenItem } from './item.ts'
 import type { RetryPolicy } from './retry-policy.ts'
@@ -45,7 +44,7 @@ class SlotLimit {
 }
 
 export async function work(
-  take: (options: LockOptions, limit: number, busyMs: number) => Promise<readonly TakenItem[]>,
+  take: (options: LockOptions, limit: number) => Promise<readonly TakenItem[]>,
   policy: RetryPolicy,
   handler: (job: Item) => unknown,
   options: WorkOptions,
@@ -69,26 +68,24 @@ export async function work(
       if (!isFinished()) throw staleDelivery('completed')
       slots.grow()
     } catch (error) {
+      const errors = [error]
       if (isThrottled(error)) {
         slots.halve(limitAtStart)
         await refund()
-      } else if (error instanceof PermanentError) await job.fail(error)
+      } else if (error instanceof PermanentError) await job.fail(error).catch((failure) => errors.push(failure))
       else await job.giveBack({ delay: policy.delayMsAfter(job.attempts, BACKOFF_MS_DEFAULT), error: errorText(error) })
-      await onError(error, job)
+      for (const each of errors) await onError(each, job)
     }
   }
-  let takenMs = world.clock.nowMs()
   const next = async (limit: number, wait: number): Promise<readonly TakenItem[]> => {
     try {
-      return await take({ ...rest, ttl, wait, signal: stop.signal }, limit, Math.ceil(world.clock.nowMs() - takenMs))
+      return await take({ ...rest, ttl, wait, signal: stop.signal }, limit)
     } catch (error) {
       if (stop.signal.aborted) return []
       // A take carries nothing over from a cluster that has been replaced.
       if (!isTransient(error) && !isClusterReplaced(error)) throw error
       await sleep(webTimers, RETRY_MS)
       return []
-    } finally {
-      takenMs = world.clock.nowMs()
     }
   }
   await dispatch(slots, stop, next, run).finally(unsubscribe)

@@ -54,6 +54,7 @@ test('work stores whatever a handler throws, and a PermanentError ends the job a
   TestCluster.with(CLUSTER, async ({ client: db }) => {
     const queue = new Queue(db, 'q', { backoff: 60_000 })
     const thrown = [new PermanentError('550'), new Error('451'), 'text', new AggregateError([]), undefined, {}]
+    thrown.push(new Error('fetch failed', { cause: new AggregateError([new Error('ECONNREFUSED')]) }))
     for (const i of thrown.keys()) await queue.push('', { id: String(i) })
     await workFor(queue, 1_000, ({ id }) => Promise.reject(thrown[Number(id)]))
     const jobs = (await jobsOf(queue)).map(({ id, state, attempts, lastError }) => [id, state, attempts, lastError])
@@ -64,6 +65,7 @@ test('work stores whatever a handler throws, and a PermanentError ends the job a
       ['3', 'delayed', 1, 'AggregateError'],
       ['4', 'delayed', 1, 'undefined'],
       ['5', 'delayed', 1, 'the error has no message'],
+      ['6', 'delayed', 1, 'fetch failed: ECONNREFUSED'],
     ])
   }))
 
@@ -142,6 +144,32 @@ test('a pause that another leader or a restore has written stops a busy queue', 
     await take(queue)
   }))
 
+test('a restore of missing keys does not pause a resumed queue', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const queue = new Queue(db, 'q')
+    await queue.push('a')
+    await queue.pause()
+    const backup = await Array.fromAsync(db.scan({ prefix: 'q/' }))
+    await queue.resume()
+    await db.batch(backup.map(({ key, value }) => ({ op: 'put', key, value, ifAbsent: true })))
+    assert.deepEqual(await queue.counts(), { ...EMPTY, waiting: 1 })
+    assert.deepEqual(await Array.fromAsync(Queue.list(db)), [{ name: 'q', paused: false }])
+    await take(queue)
+  }))
+
+test('the job of a transaction keeps the id under which it was listed', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const queue = new Queue(db, 'q')
+    await db.transact(async (tx) => {
+      for (const value of ['a', 'b']) queue.pushIn(tx, value)
+    })
+    const [first, second] = await jobsOf(queue)
+    const job = await take(queue)
+    assert.deepEqual([job.id, await queue.cancel(second?.id ?? '')], [first?.id, true])
+    await db.transact(async (tx) => await job.doneIn(tx))
+    assert.equal(await db.count({ prefix: 'q/' }), 1)
+  }))
+
 test('until every store has the format, work goes on without errors, and no pause or schedule is accepted', async () => {
   const upgraded = new Set(['s1', 's2'])
   const formatRead = (id: string): number => (upgraded.has(id) ? FORMAT_READ : FORMAT_BASELINE)
@@ -183,18 +211,20 @@ test('a list has the queues of a namespace from their first use until they are d
 
     await db.deleteRange({ prefix: 'm/' })
     assert.deepEqual(await namesIn(db, 'm/'), [])
-    await sleep(61_000)
-    await namesIn(db)
+    await sleep(400_000)
     assert.equal(await db.count({ prefix: 'flotilla/queues/' }), 3)
     await new Queue(db, 'm/100').push('')
     assert.deepEqual(await namesIn(db, 'm'), ['m/100'])
   }))
 
-test('a queue that was stored without a leader is listed after its next operation', () =>
+test('a queue that was stored without a leader is listed after its next take, and a count writes nothing', () =>
   TestCluster.with(CLUSTER, async ({ client: db }) => {
     await db.put('restored/last', '17')
     await db.transact(async (tx) => Queue.pushIn(tx, 'outbox', ''))
     for (const name of ['restored', 'outbox']) await new Queue(db, name).counts()
+    await sleep(100)
+    assert.deepEqual(await namesIn(db), [])
+    for (const name of ['restored', 'outbox']) await new Queue(db, name).take(TAKE)
     await sleep(100)
     assert.deepEqual(await namesIn(db), ['outbox', 'restored'])
   }))

@@ -45,13 +45,36 @@ test('nested, timed and transformed defaults stay the same, and the stored value
     assert.partialDeepStrictEqual(values[0], { cents: 1_950, lines: [{ key: 'given' }] })
   }))
 
-test('a default that the schema would reject as input does not unsettle the others', () =>
+test('dates, big integers, replacements and random choices stay the same, also if the schema rejects them as input', () =>
   TestCluster.with(CLUSTER, async ({ client: db }) => {
-    const queue = new Queue(db, 'q').json(z.object({ key, at: z.date().default(() => new Date()) }))
-    await queue.push({})
-    const values = (await valuesOfOneJob(queue)) as { key: string; at: Date }[]
-    assert.equal(new Set(values.map((value) => value.key)).size, 1)
-    assert(values.every(({ at }) => at instanceof Date))
+    let validations = 0
+    const fields = {
+      key,
+      at: z.date().default(() => new Date()),
+      day: z.string().default(() => new Date().toISOString().slice(0, 19)),
+      serial: z.coerce.bigint().default(() => BigInt(Date.now())),
+      caught: z.string().catch(() => randomUUID()),
+      choice: z.number().default(() => Math.floor(++validations / 5)),
+    }
+    const rejecting = z.strictObject(fields).transform(({ key, ...others }) => ({ ...others, renamed: key }))
+    for (const schema of [z.object(fields), rejecting] as z.ZodType<{ at: Date }>[]) {
+      const queue = new Queue(db, 'q').json(schema)
+      await queue.push({ caught: null })
+      const values = await valuesOfOneJob(queue)
+      assert.deepEqual(values, Array(5).fill(values[0]))
+      assert(Object(values[0]).at instanceof Date)
+    }
+  }))
+
+test('a deep job is valid, and a large one keeps the defaults nearest to its top', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const raw = new Queue(db, 'q')
+    const queue = raw.json(z.object({ rows: z.array(z.object({ key })), doc: z.unknown(), key }))
+    await raw.push(`{"rows":[${Array(3_000).fill('{}')}],"doc":${'['.repeat(3_000)}${']'.repeat(3_000)}}`)
+    const first = await take(queue)
+    await first.giveBack()
+    const { value } = await take(queue)
+    assert.deepEqual([value.key, value.rows[0]], [first.value.key, first.value.rows[0]])
   }))
 
 test('a worker that dies has stored the defaults, and an earlier schema still accepts the job', () =>
@@ -67,14 +90,20 @@ test('a worker that dies has stored the defaults, and an earlier schema still ac
     assert.deepEqual((await take(queue)).value, value)
   }))
 
-test('the jobs of a schedule have different defaults, and a job that needs none costs no request', () =>
+test('the jobs of a schedule have different defaults, and constants and conversions cost no request', () =>
   TestCluster.with(CLUSTER, async ({ client: db }) => {
     const queue = new Queue(db, 'q').json(z.object({ key }))
     await queue.schedule('tick', { cron: '* * * * * *' }, {})
     assert.notEqual((await take(queue)).value.key, (await take(queue)).value.key)
     await queue.unschedule('tick')
-    await queue.push({ key: 'given' })
+    await new Queue(db, 'q').push('{"key":"given","at":"2027-01-01"}')
     const counted = countRequests(db)
-    await take(new Queue(counted.client, 'q').json(z.object({ key })))
+    const schema = z.object({
+      key,
+      priority: z.number().default(3),
+      tags: z.array(key).default([]),
+      at: z.coerce.date(),
+    })
+    await take(new Queue(counted.client, 'q').json(schema))
     assert.equal(counted.requests, 1)
   }))

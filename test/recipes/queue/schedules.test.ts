@@ -37,12 +37,46 @@ test('each time gives one job, with several processes, a split and a new leader'
     assertEverySecond(timesOf((await Promise.all(processes)).flat()), nextAt, 18)
   }))
 
-test('a busy worker misses no time', () =>
+test('a busy worker misses no time, whoever else works and however it completes its job', () =>
   TestCluster.with(CLUSTER, async ({ client: db }) => {
     const queue = new Queue(db, 'q')
     const { nextAt } = await queue.schedule('tick', EVERY_SECOND, 'v')
-    const jobs = await workFor(queue, 50_000, (_, delivery) => delivery === 1 && sleep(45_000))
-    assertEverySecond(timesOf(jobs), nextAt, 49)
+    const work = (durationMs: number) =>
+      workFor(queue, durationMs, async (job, delivery) => {
+        if (delivery === 1) await sleep(40_000)
+        await db.transact(async (tx) => await job.doneIn(tx))
+      })
+    const jobs = await Promise.all([work(60_000), sleep(15_000).then(() => work(45_000))])
+    assertEverySecond(timesOf(jobs.flat()), nextAt, 59)
+    await sleep(10_000)
+    assert.equal((await queue.counts()).waiting, 0)
+  }))
+
+test('a new leader releases all the times for which a worker was busy, in several rounds', () =>
+  TestCluster.with({ stores: 3 }, async (cluster) => {
+    const queue = new Queue(cluster.client, 'q')
+    await queue.push('long')
+    const job = await queue.take({ ttl: 30 })
+    await sleep(10_500 - (Date.now() % 10_000))
+    await Promise.all(Array.from({ length: 150 }, (_, i) => queue.schedule(`s${i}`, { cron: '*/10 * * * * *' }, '')))
+    const leader = await cluster.leaderStore(2)
+    await cluster.router.admin.transferLeader(2, leader === 's1' ? 's2' : 's1')
+    await sleep(52_000)
+    await job?.done()
+    await sleep(30_000)
+    assert.equal((await queue.counts()).waiting, 5 * 150)
+  }))
+
+test('a restore under a waiting worker gives one job for the times since the backup', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const queue = new Queue(db, 'q')
+    await queue.schedule('tick', { cron: '*/10 * * * * *' }, 'v')
+    const backup = await Array.fromAsync(db.scan({ prefix: 'q/' }))
+    const worker = workFor(queue, 60_000)
+    await sleep(55_000)
+    await db.batch(backup.map(({ key, value }) => ({ op: 'put', key, value })))
+    const times = timesOf(await worker)
+    assert.equal(times.length - new Set(times).size, 1)
   }))
 
 test('the times without a worker, or during a pause, give one job', () =>
@@ -108,12 +142,14 @@ test('a leader whose clock is behind does not release a time again', () =>
 test('an invalid schedule is refused, and stores nothing', () =>
   TestCluster.with(CLUSTER, async ({ client: db }) => {
     const queue = new Queue(db, 'q')
-    const crons = ['', 'nightly', '61 * * * *', '0 0 30 2 *', '0 0 0 1 1 * 2090', '2090-01-01T00:00:00']
-    const zones = ['', 'Mars/Olympus', '+01:00', 1]
+    const crons = ['', 'nightly', '61 * * * *', '0 0 30 2 *', '0 0 0 1 1 * 2090', '2090-01-01T00:00:00', '0 0 L * +1#1']
+    const zones = ['', 'Mars/Olympus', '+01:00', 'BST', 'PST', 1]
     for (const options of [
       ...crons.map((cron) => ({ cron })),
       ...zones.map((timeZone) => ({ ...EVERY_SECOND, timeZone })),
       { ...EVERY_SECOND, tz: 'UTC' },
+      // The clocks skip this hour in every year.
+      { cron: '* * 2 * 3 0L', timeZone: 'Europe/Oslo' },
       '* * * * *',
     ])
       await assert.rejects(
@@ -138,6 +174,8 @@ test('a fixed time runs once on each day on which the clocks change, and an inte
   assert.deepEqual(runs('30 2 * * *', 'Europe/Oslo', '10-31T01:10', 1), ['11-01T01:30'])
   assert.deepEqual(runs('30 2,14 * * *', 'Europe/Oslo', '10-31T00:00', 2), ['10-31T00:30', '10-31T13:30'])
   assert.deepEqual(runs('0 * * * *', 'Europe/Oslo', '10-30T23:30', 3), ['10-31T00:00', '10-31T01:00', '10-31T02:00'])
+  assert.deepEqual(runs('0 * * * *', 'Europe/Oslo', '03-27T23:30', 3), ['03-28T00:00', '03-28T01:00', '03-28T02:00'])
+  assert.deepEqual(runs('*/30 2 * * *', 'Europe/Oslo', '03-27T01:10', 2), ['03-27T01:30', '03-29T00:00'])
   assert.deepEqual(runs('0 0 * * *', 'America/Santiago', '09-04T00:00', 3), [
     '09-04T04:00',
     '09-05T04:00',

@@ -4,7 +4,7 @@
  */
 
 import assert from 'node:assert/strict'
-import { type Epoch, planPlacementShard, type Shard, type ShardId } from '../../../shard-map/index.ts'
+import { type Epoch, PLACEMENT_SHARD, planPlacementShard, type Shard, type ShardId } from '../../../shard-map/index.ts'
 import { MemoryBudget, SeededRandom, silentEvents, silentLogger } from '../../../src/base/index.ts'
 import { RouterClient } from '../../../src/client/router-client.ts'
 import { Executor, toMachineTable } from '../../../src/executor/index.ts'
@@ -279,7 +279,7 @@ export class TestCluster {
       anyStore: () => id,
       close: async () => {},
     })
-    store.executor = new Executor({
+    const executor = new Executor({
       router,
       clock,
       random,
@@ -290,6 +290,12 @@ export class TestCluster {
       formats: store.formats,
       machines: toMachineTable(this.#options.machines?.(id)),
     })
+    store.executor = executor
+    store.addService(() => ({
+      sweep(nowMs) {
+        if (store.replicas.get(PLACEMENT_SHARD)?.isLeader === true) executor.tidy(nowMs)
+      },
+    }))
     store.unfinished.lockResolver = this.router.locks
     const isFounding = isNew && this.#founders.includes(id)
     await store.start(placement, isFounding)

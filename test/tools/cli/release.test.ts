@@ -22,10 +22,10 @@ async function startGateway(t: TestContext, documents: Readonly<Record<string, o
   return gateway
 }
 
-test('a missing route is attributed to the release only if that is unsupported', async (t) => {
+test('a missing route is attributed to the release only if that is an earlier one', async (t) => {
   for (const [version, error] of [
     ['0.4.0', UNSUPPORTED],
-    ['0.7.0', /^error: ROUTE_NOT_FOUND/],
+    ['0.7.0', /^error: NOT_READY: .* runs release 0\.7\.0, which lacks this command/],
     ['0.10.0', /^error: ROUTE_NOT_FOUND/],
   ] as const) {
     const { endpoint } = await startGateway(t, { '/version': { version } })

@@ -5,8 +5,9 @@
  * Life cycle of an entry:
  * 1. The round that gives a queue its counter writes the entry first.
  * 2. A queue that came into being otherwise, as by a restore of its prefix or under an earlier release, gets its entry
- *    from the periodic check that its operations start.
- * 3. A list deletes an old entry whose queue has no keys. It is conditional, so it cannot undo a later step 1.
+ *    from the periodic check that its writes and takes start, or from `describe`.
+ * 3. A list deletes an old entry whose queue has no keys. It is conditional, so it cannot undo a later step 1. One store
+ *    lists all queues every few minutes for that purpose.
  *
  * Entries are hints. A list confirms each, and no operation fails because its entry cannot be written.
  */
@@ -14,6 +15,7 @@ import type { Key } from '../../../../shard-map/index.ts'
 import { bytesToLatin1, LIMITS, latin1ToBytes, prefixEnd } from '../../../base/index.ts'
 import {
   type Arguments,
+  isPause,
   type ListedQueue,
   numberIn,
   QUEUE_CATALOG,
@@ -33,6 +35,7 @@ const PERIOD_MS = 10_000
 /** A younger entry may belong to a round that has yet to commit. */
 const STALE_AFTER_MS = 60_000
 const CHECKED_MAX = 10_000
+const TIDY_MS = 300_000
 
 type Context = Pick<InstanceContext, 'router' | 'clock' | 'onFatal'>
 
@@ -41,6 +44,7 @@ export class Catalog {
   /** The routing keys of the queues that were checked in this period. */
   readonly #checked = new Set<Key>()
   #periodEndMs = 0
+  #tidyAtMs: number | undefined
 
   constructor(context: Context) {
     this.#context = context
@@ -64,11 +68,24 @@ export class Catalog {
     this.#repair(new Draft(router, CALL), layout()).catch(asFlotillaError).catch(onFatal)
   }
 
+  /** Starts a list in the background, if one is due. */
+  tidy(nowMs: number): void {
+    const { clock, onFatal } = this.#context
+    this.#tidyAtMs ??= nowMs + TIDY_MS
+    if (nowMs < this.#tidyAtMs) return
+    this.#tidyAtMs = Number.POSITIVE_INFINITY
+    this.#listAll()
+      .catch(asFlotillaError)
+      .then(() => {
+        this.#tidyAtMs = clock.nowMs() + TIDY_MS
+      }, onFatal)
+  }
+
   async describe(draft: Draft, keys: QueueLayout): Promise<Results['queues/describe']> {
     await draft.fetch([keys.last, keys.paused])
     if (!(await exists(draft, keys))) return { exists: false, paused: false }
     await this.#repair(draft, keys).catch(asFlotillaError)
-    return { exists: true, paused: draft.peek(keys.paused) !== undefined }
+    return { exists: true, paused: isPause(draft.peek(keys.paused)?.value) }
   }
 
   /** Lists the queues whose keys all start with `prefix`, and with one of `permitted` unless that is empty. */
@@ -96,6 +113,16 @@ export class Catalog {
     return { queues, next: null }
   }
 
+  async #listAll(): Promise<void> {
+    const { router } = this.#context
+    const [start, end] = below(QUEUE_CATALOG)
+    // A cluster without queues wakes no shard.
+    const probe = { start, end, itemsMax: 1, keysOnly: true, reverse: false, consistency: 'stale' } as const
+    if ((await router.scan(probe, CALL)).items.length === 0) return
+    for (let cursor: string | null | undefined; cursor !== null;)
+      cursor = (await this.list(new Draft(router, CALL), '', [], { cursor })).next
+  }
+
   async #confirm(draft: Draft, items: Awaited<ReturnType<Draft['scan']>>['items']): Promise<ListedQueue[]> {
     const { router, clock } = this.#context
     const entries = items
@@ -106,7 +133,7 @@ export class Catalog {
     const confirmed = entries.map(async ({ key, value, revision, name, keys }): Promise<ListedQueue[]> => {
       if (await exists(draft, keys)) {
         const { value: queue, encoding: keyEncoding } = encodeValue(latin1ToBytes(name))
-        return [{ queue, keyEncoding, paused: draft.peek(keys.paused) !== undefined }]
+        return [{ queue, keyEncoding, paused: isPause(draft.peek(keys.paused)?.value) }]
       }
       if (clock.wallMs() - numberIn(value) > STALE_AFTER_MS)
         await router.delete(key, { kind: 'revision', revision }, CALL).catch(asFlotillaError)

@@ -1,6 +1,6 @@
 /** Counts the jobs of a queue. Stores remember the counts of unchanged pages, so polling reads only the ends of a backlog. */
 import type { Key } from '../../../../shard-map/index.ts'
-import type { QueueLayout, Results } from '../../../protocol/coordination/index.ts'
+import { isPause, type QueueLayout, type Results } from '../../../protocol/coordination/index.ts'
 import { errorValue, FlotillaError } from '../../../protocol/index.ts'
 import type { ExecutorContext } from '../../group.ts'
 import { Draft } from '../draft.ts'
@@ -35,7 +35,7 @@ export async function countJobs(
     draft.fetch([keys.paused]),
   ])
   const oldestAge = sinceMs === 0 ? null : Math.max(0, wallMs - sinceMs)
-  const pause = draft.peek(keys.paused) && ({ paused: true } as const)
+  const pause = isPause(draft.peek(keys.paused)?.value) && ({ paused: true } as const)
   return { waiting: Math.max(0, items - active) + due, active, delayed, dead, oldestAge, ...pause }
 }
 

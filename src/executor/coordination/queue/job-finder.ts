@@ -172,7 +172,7 @@ export class JobFinder {
     for (const { key } of items) {
       if (draft.fill >= PROMOTION_FILL) break
       const job = draft.get(key)
-      if (job !== undefined) await jobs.add(job.value, jobs.remove(key))
+      if (job !== undefined) await jobs.requeue(key, job.value)
       left--
     }
     this.isIncomplete = left > 0 || next !== undefined

@@ -97,6 +97,13 @@ export class JobTable {
     return id
   }
 
+  /** Makes a due job an item. One that a transaction stored keeps the id under which it was listed. */
+  async requeue(key: Key, value: Uint8Array): Promise<void> {
+    const state = this.remove(key)
+    const id = this.keys.publicId(key, state.id)
+    await this.#append(value, { ...state, id: id.length <= LIMITS.jobIdCharsMax ? id : undefined })
+  }
+
   /** Makes a fetched item a dead letter. */
   bury(key: Key, error: string | undefined): void {
     const { value } = present(this.draft.get(key), 'the value of an item')

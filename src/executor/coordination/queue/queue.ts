@@ -8,6 +8,7 @@ import {
   decodeReceipt,
   encodeJobState,
   encodeLock,
+  isPause,
   type JobState,
   type Operation,
   type QueueLayout,
@@ -20,7 +21,7 @@ import { type Hints, JobFinder } from './job-finder.ts'
 import { JobTable, type Numbering, type TableSources } from './job-table.ts'
 import { describeJob, LEASE_EXPIRED } from './public-form.ts'
 import { endOf } from './ranges.ts'
-import { type ScheduleHints, Schedules } from './schedules.ts'
+import { ScheduleHints, Schedules } from './schedules.ts'
 
 type Sources = Pick<ExecutorContext, 'clock'> & TableSources
 type WithReceipt = Extract<Operation, { readonly receipt: string }>
@@ -28,8 +29,9 @@ type Take = Poll & { readonly name: 'queues/take' }
 
 /** Kept between rounds. */
 interface PauseHint {
-  /** If false, a round assumes that the queue is not paused, and its commit validates that. */
-  mayBePaused: boolean
+  isPaused: boolean
+  /** The revision of `paused` at which the queue was last seen running. A round assumes it, and its commit validates that. */
+  runningRevision: number | undefined
 }
 
 export class QueueResource implements Resource {
@@ -39,8 +41,8 @@ export class QueueResource implements Resource {
   readonly #sources: Sources
   readonly #hints: Hints
   readonly #numbering: Numbering = { highest: 0 }
-  readonly #scheduleHints: ScheduleHints = { dueMs: 0, readMs: 0 }
-  readonly #pause: PauseHint = { mayBePaused: true }
+  readonly #scheduleHints = new ScheduleHints()
+  readonly #pause: PauseHint = { isPaused: false, runningRevision: undefined }
 
   constructor(keys: QueueLayout, sources: Sources) {
     this.range = { start: keys.base, end: endOf(keys.base) }
@@ -50,8 +52,11 @@ export class QueueResource implements Resource {
   }
 
   get isDue(): boolean {
-    const dueMs = Math.min(this.#hints.dueMs, this.#scheduleHints.dueMs)
-    return !this.#pause.mayBePaused && this.#sources.clock.wallMs() >= dueMs
+    return !this.#pause.isPaused && this.#sources.clock.wallMs() >= this.#hints.dueMs
+  }
+
+  get alarmMs(): number | undefined {
+    return this.#scheduleHints.alarmMs
   }
 
   invalidate(): void {
@@ -148,16 +153,13 @@ class QueueEvaluation implements Evaluation {
     }
   }
 
-  /** Only the last `ttl` of a wait counts, because a restore during a long one can bring back old timers. */
-  noteWait({ ttl, busy = 0 }: Take, waitedMs: number): void {
-    const schedules = this.#schedules
-    const presentMs = waitedMs < 1000 * ttl ? waitedMs + busy : 1000 * ttl
-    schedules.attendedSinceMs = Math.min(schedules.attendedSinceMs, this.#jobs.wallMs - Math.ceil(presentMs))
+  prepare(waitedMs: number | undefined): Promise<void> {
+    if (waitedMs !== undefined) this.#schedules.noteWorker(this.#jobs.wallMs - Math.ceil(waitedMs))
+    return this.#schedules.release(() => this.#isPaused())
   }
 
   async has(count: number, demand: number, isExact: boolean): Promise<boolean> {
     if (await this.#isPaused()) return false
-    if (this.#schedules.mayBeDue) await this.#schedules.release()
     return await this.#finder.has(count, demand, isExact)
   }
 
@@ -194,40 +196,39 @@ class QueueEvaluation implements Evaluation {
   async #isPaused(): Promise<boolean> {
     const { draft, keys } = this.#jobs
     const pause = this.#pause
-    if (!pause.mayBePaused && !this.#followsConflict) return !draft.expect(keys.paused, 0)
+    const { runningRevision } = pause
+    if (runningRevision !== undefined && !this.#followsConflict && draft.expect(keys.paused, runningRevision))
+      return false
     await draft.fetch([keys.paused])
-    pause.mayBePaused = draft.get(keys.paused) !== undefined
-    return pause.mayBePaused
+    const { value, revision = 0 } = draft.get(keys.paused) ?? {}
+    pause.isPaused = isPause(value)
+    // The revision of this round's own write is not known yet.
+    pause.runningRevision = pause.isPaused || revision < 0 ? undefined : revision
+    return pause.isPaused
   }
 
   /** Returns whether that changes the queue. */
   async #setPaused(isPaused: boolean): Promise<boolean> {
     const jobs = this.#jobs
-    const { draft, keys } = jobs
-    this.#pause.mayBePaused = true
+    this.#pause.runningRevision = undefined
     if ((await this.#isPaused()) === isPaused) return false
-    if (isPaused) {
-      await jobs.create()
-      draft.put(keys.paused, String(jobs.wallMs))
-      this.#pause.mayBePaused = true
-    } else {
-      draft.delete(keys.paused)
-      // This precedes the waiters, so the times of the pause give one job, however long those have waited.
-      await this.#schedules.release()
-    }
+    if (isPaused) await jobs.create()
+    else this.#schedules.noteResume()
+    jobs.draft.put(jobs.keys.paused, String(isPaused ? jobs.wallMs : 0))
+    this.#pause.runningRevision = undefined
     return true
   }
 
   /** The attempt is counted before the work starts, so that a job that crashes its workers becomes a dead letter. */
   #deliver(poll: Take, key: Key, before: JobState, attemptsKey: Key, takenKey: Key): Completion {
-    const { draft, keys } = this.#jobs
+    const { draft, keys, wallMs } = this.#jobs
     const { holder, grant: id, ttl } = poll
     const item = present(draft.get(key), 'an available item')
     const state = { ...before, attempts: before.attempts + 1, isDelivered: true }
     const backoff =
       state.attempts === poll.maxAttempts ? undefined : backoffMs(state.attempts, poll.backoff, poll.maxBackoff)
     draft.put(attemptsKey, encodeJobState(state))
-    draft.put(takenKey, utf8Encode(encodeLock({ holder, id, ttl, backoff })), ttl)
+    draft.put(takenKey, utf8Encode(encodeLock({ holder, id, ttl, backoff, since: wallMs })), ttl)
     const job = describeJob(draft, keys, key, item.value, state)
     return (revisions) => {
       const revision = revisions.get(key) ?? item.revision
@@ -271,6 +272,7 @@ class QueueEvaluation implements Evaluation {
       this.#unlock(number)
       return false
     }
+    this.#schedules.noteWorker(lock.since ?? jobs.wallMs)
     if (operation.name === 'queues/done') jobs.remove(key)
     else if (operation.name === 'queues/renew') draft.touch(keys.taken + number, operation.ttl ?? lock.ttl)
     else if (operation.name === 'queues/keep-defaults')

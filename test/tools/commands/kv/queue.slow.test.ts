@@ -101,3 +101,21 @@ test('discovery lists the queues that were stored without a leader, from then on
   const found = ['idle ü', 'outbox']
   assert.deepEqual([await names(), await names('--discover'), await names()], [[], found, found])
 })
+
+test('CSV and JSON send no control characters to a terminal, and the exact text to a pipe', async (t) => {
+  const { base } = await startStore(t)
+  await using db = await connect(base)
+  const queue = new Queue(db, 'q')
+  const text = 'a\x1b[2J\x9b\u202e\u{e0041}'
+  await queue.push(text)
+  await (await queue.take({ ttl: 30 }))?.fail(text)
+  for (const words of [
+    ['queue', 'dead', 'q'],
+    ['scan', 'q/dead/'],
+  ])
+    for (const format of ['csv', 'json', 'ndjson']) {
+      const { stdout } = await run([...words, '-o', format, '-e', base], { isTerminal: true })
+      assert.match(stdout, /a\\u001b\[2J\\u009b\\u202e\\udb40\\udc41/, format)
+    }
+  assert((await run(['queue', 'dead', 'q', '-o', 'csv', '-e', base])).stdout.includes(text))
+})
