@@ -56,9 +56,13 @@ export async function storedForm(
   const candidate = await mergedForm(search, old, form)
   if (candidate === undefined) await requireNothingLost(old, [[]])
   const plain = candidate ?? form
-  const restored = withTimeDigits(old.stored, old.search.output.tree, plain, search.output.tree)
+  let kept = plain
   // The new place of a time may not accept its old spelling.
-  const kept = restored === plain || (await search.readsBack(restored)) ? restored : plain
+  for (const followsMoves of [true, false]) {
+    kept = withTimeDigits(old.stored, old.search.output.tree, plain, search.output.tree, followsMoves)
+    if (kept === plain || (await search.readsBack(kept))) break
+    kept = plain
+  }
   return JSON.stringify(await indexable(search, kept, indexes, 'update'))
 }
 

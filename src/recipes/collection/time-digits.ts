@@ -45,7 +45,13 @@ interface Time {
  * Restores the stored times in the elements that an update has changed or moved, which no merge recognises. `before` and
  * `after` are the outputs of the two records.
  */
-export function withTimeDigits(stored: unknown, before: unknown, next: unknown, after: unknown): unknown {
+export function withTimeDigits(
+  stored: unknown,
+  before: unknown,
+  next: unknown,
+  after: unknown,
+  followsMoves: boolean,
+): unknown {
   const olds: Time[] = []
   mapTimes(stored, before, (time) => olds.push(time))
   if (olds.every(({ value, seen }) => unseenDigits(value, seen) === undefined)) return next
@@ -63,7 +69,7 @@ export function withTimeDigits(stored: unknown, before: unknown, next: unknown, 
     position++
   })
   // An element may have moved to another array.
-  const lostAnywhere = Map.groupBy([...lost.values()].flat(), withoutParents)
+  const lostAnywhere = Map.groupBy(followsMoves ? [...lost.values()].flat() : [], withoutParents)
   position = 0
   return mapTimes(next, after, (time) => {
     const { value, seen, key, isInElement } = time

@@ -164,9 +164,10 @@ collectionTest('a moved time is stored as it reads if its new place needs that',
   const lists = new Collection(db, 'lists', { schema, indexes: { at: { fields: ['current.at'], unique: true } } })
   await lists.build()
   const at = '2027-03-03T10:00:00.123Z'
+  const other = { at: '2027-01-01T00:00:00.333444Z' }
   for (const moved of [{ done: [{ at }] }, { done: [], current: { at } }]) {
-    await db.json().put('lists/id/1', { todo: [{ at: '2027-03-03T12:00:00.123456+02:00' }], done: [] })
-    await lists.update('1', () => ({ todo: [], ...moved }))
-    assert.deepEqual(await db.json().get('lists/id/1'), { todo: [], ...moved })
+    await db.json().put('lists/id/1', { todo: [{ at: '2027-03-03T12:00:00.123456+02:00' }, other], done: [] })
+    await lists.update('1', ({ todo }) => ({ todo: [{ at: todo[1]?.at, n: 1 }], ...moved }))
+    assert.deepEqual(await db.json().get('lists/id/1'), { todo: [{ ...other, n: 1 }], ...moved })
   }
 })
