@@ -61,7 +61,9 @@ export class DefaultedInput<Value> {
   async toKeep(output: Value, inputBytes: number): Promise<string | undefined> {
     const [input, kept] = [this.#withKept(), parseDefaults(this.#kept)]
     const keptPaths = new Set(kept.map(([path]) => JSON.stringify(path)))
-    let constant = changedFields(input, output).filter(([path]) => !keptPaths.has(JSON.stringify(path)))
+    let constant = changedFields(input, output).filter(
+      ([path]) => !path.some((_, i) => keptPaths.has(JSON.stringify(path.slice(0, i + 1)))),
+    )
     let varying: Default[] = []
     let repeats = Math.min(REPEATS_MAX, Math.ceil(REPEATED_BYTES_MAX / inputBytes))
     while (constant.length > 0 && repeats-- > 0) {
@@ -77,7 +79,9 @@ export class DefaultedInput<Value> {
     const entries = kept.flatMap((each) => encode(each) ?? [])
     const keptCount = entries.length
     let chars = `[${entries}]`.length
-    for (const each of varying.concat(times).sort(([one], [other]) => one.length - other.length)) {
+    for (const each of withWholeArrays(varying.concat(times), input, output).sort(
+      ([one], [other]) => one.length - other.length,
+    )) {
       const entry = encode(each)
       if (entry === undefined || chars + entry.length >= LIMITS.jobDefaultsCharsMax) continue
       entries.push(entry)
@@ -113,6 +117,20 @@ export class DefaultedInput<Value> {
 }
 
 type Valid<Value> = { readonly value: Value } | undefined
+
+/** If a given value within an array varies, the schema may reorder the elements, so positions identify nothing. */
+function withWholeArrays(defaults: readonly Default[], input: unknown, output: unknown): Default[] {
+  const arrayOf = ([path]: Default): string => {
+    const length = path.findIndex((_, i) => Array.isArray(fieldAt(output, path.slice(0, i))))
+    return length < 0 ? '' : JSON.stringify(path.slice(0, length))
+  }
+  return [...Map.groupBy(defaults, arrayOf)].flatMap(([array, group]): Default[] => {
+    if (array === '' || group.every(([path]) => fieldAt(input, path) == null)) return group
+    const path = JSON.parse(array) as Path
+    // A job that is itself an array cannot be replaced.
+    return path.length > 0 ? [[path, fieldAt(output, path)]] : []
+  })
+}
 
 function changedFields(input: unknown, output: unknown, path: Path = [], found: Default[] = []): Default[] {
   for (const name of path.length < DEPTH_MAX && areAlike(input, output) ? Object.keys(output as Fields) : []) {

@@ -107,3 +107,17 @@ test('the jobs of a schedule have different defaults, and constants and conversi
     await take(new Queue(counted.client, 'q').json(schema))
     assert.equal(counted.requests, 1)
   }))
+
+test('an array that the schema reorders at random is kept whole or not at all', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const rows = z
+      .array(z.object({ n: z.number(), key }))
+      .transform((all) => all.toSorted((a, b) => (a.key < b.key ? -1 : 1)))
+    for (const length of [8, 1_000]) {
+      const queue = new Queue(db, `q${length}`).json(z.object({ rows }))
+      await queue.push({ rows: Array.from({ length }, (_, n) => ({ n })) })
+      const values = (await valuesOfOneJob(queue)) as { rows: { n: number }[] }[]
+      for (const value of values) assert.equal(new Set(value.rows.map(({ n }) => n)).size, length)
+      if (length === 8) assert.deepEqual(values, Array(5).fill(values[0]))
+    }
+  }))
