@@ -42,6 +42,14 @@ test('a token lists only the queues that it covers, and only a writer controls t
   assert.deepEqual(await namesOf('tenant', { cursor: next }), ['d'])
   assert.deepEqual(await Array.fromAsync(Queue.list(tenant.namespace('b/')), ({ name }) => name), ['one', 'two'])
 
+  await root.put('b/shop/items/4006381333931001', 'pen')
+  await root.put('b/page/last', '7')
+  await root.transact(async (tx) => Queue.pushIn(tx, 'b/outbox', 'job'))
+  const keyCount = await root.count()
+  const exists = async (queue: string) => (await post('viewer', 'describe', { queue })).exists
+  assert.deepEqual(await Promise.all(['b/shop', 'b/page', 'b/outbox', 'b/one'].map(exists)), [false, false, true, true])
+  assert.equal(await root.count(), keyCount)
+
   const writes = {
     pause: {},
     resume: {},

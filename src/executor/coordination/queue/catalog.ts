@@ -5,7 +5,7 @@
  * Life cycle of an entry:
  * 1. The round that gives a queue its counter writes the entry first.
  * 2. A queue that came into being otherwise, as by a restore of its prefix or under an earlier release, gets its entry
- *    from the periodic check that its writes and takes start, or from `describe`.
+ *    from the periodic check that its writes and takes start, or from `flotilla queue ls --discover`.
  * 3. A list deletes an old entry whose queue has no keys. It is conditional, so it cannot undo a later step 1. One store
  *    lists all queues every few minutes for that purpose.
  *
@@ -81,11 +81,11 @@ export class Catalog {
       }, onFatal)
   }
 
+  /** Ordinary data can resemble a queue, so one without an entry needs keys that only a queue would have. */
   async describe(draft: Draft, keys: QueueLayout): Promise<Results['queues/describe']> {
     await draft.fetch([keys.last, keys.paused])
-    if (!(await exists(draft, keys))) return { exists: false, paused: false }
-    await this.#repair(draft, keys).catch(asFlotillaError)
-    return { exists: true, paused: isPause(draft.peek(keys.paused)?.value) }
+    const isQueue = (await exists(draft, keys)) && ((await isUnmistakable(draft, keys)) || (await this.#hasEntry(keys)))
+    return { exists: isQueue, paused: isQueue && isPause(draft.peek(keys.paused)?.value) }
   }
 
   /** Lists the queues whose keys all start with `prefix`, and with one of `permitted` unless that is empty. */
@@ -143,8 +143,12 @@ export class Catalog {
   }
 
   async #repair(draft: Draft, keys: QueueLayout): Promise<void> {
-    const entry = await this.#context.router.get(QUEUE_CATALOG + keys.base, { ...CALL, consistency: 'linearizable' })
-    if (entry.found === undefined && (await exists(draft, keys))) await this.enter(keys, 'absent')
+    if (!(await this.#hasEntry(keys)) && (await exists(draft, keys))) await this.enter(keys, 'absent')
+  }
+
+  async #hasEntry({ base }: QueueLayout): Promise<boolean> {
+    const entry = await this.#context.router.get(QUEUE_CATALOG + base, { ...CALL, consistency: 'linearizable' })
+    return entry.found !== undefined
   }
 }
 
@@ -158,6 +162,23 @@ async function exists(draft: Draft, keys: QueueLayout): Promise<boolean> {
     if (first !== undefined && /^\d{16}(\D|$)/.test(first.key.slice(prefix.length))) return true
   }
   return false
+}
+
+/** Whether the counter is a time in microseconds or has a job or schedule beside it, or a job's key has its whole form. */
+async function isUnmistakable(draft: Draft, keys: QueueLayout): Promise<boolean> {
+  const startsWith = async (prefix: Key, form: RegExp): Promise<boolean> =>
+    (await draft.list(...below(prefix), 1)).items.some(({ key }) => form.test(key.slice(prefix.length)))
+  const counter = bytesToLatin1(draft.peek(keys.last)?.value.subarray(0, 17) ?? new Uint8Array())
+  if (/^[1-4]\d{15}$/.test(counter)) return true
+  if (/^\d{1,16}$/.test(counter)) {
+    const { items } = await draft.list(...below(keys.items), 1)
+    if (items.some(({ key }) => Number(keys.numberOf(key)) <= Number(counter))) return true
+    if (await startsWith(keys.upcoming, /^\d{16}\/[^/]+$/)) return true
+  }
+  return (
+    (await startsWith(keys.scheduled, /^\d{16}\/\d{16}.*\/\d+$/)) ||
+    (await startsWith(keys.dead, /^\d{16}[^/]+\/(.*\/)?\d+$/))
+  )
 }
 
 /** Ascending. A longer prefix than that of any queue is omitted. */

@@ -95,7 +95,9 @@ test('discovery lists the queues that were stored without a leader, from then on
     JSON.parse((await run(['queue', 'ls', ...flags, '-e', base])).stdout).queues.map(
       ({ queue }: { queue: string }) => queue,
     )
-  await db.put('idle ü/last', '17')
+  await db.put('idle ü/last', '1799417438603002')
+  await db.put('page/last', '17')
+  await db.put('shop/items/4006381333931001', 'pen')
   await db.put('user/last', 'Lovelace')
   await db.transact(async (tx) => Queue.pushIn(tx, 'outbox', 'job'))
   const found = ['idle ü', 'outbox']

@@ -1,10 +1,11 @@
 /** `flotilla queue`: defines its commands, and runs those that concern whole queues. */
 import { type Command, Option } from 'commander'
 import { LIMITS } from '../../../../src/base/index.ts'
-import { JOB_STATES, type Results } from '../../../../src/protocol/coordination/index.ts'
+import { JOB_STATES, QUEUE_CATALOG, type Results } from '../../../../src/protocol/coordination/index.ts'
 import {
   CliError,
   type Column,
+  callData,
   displayJsonKey,
   EXIT,
   formatTable,
@@ -98,7 +99,7 @@ export function addQueue(parent: Command, registry: Registry): void {
   add('unschedule', 'delete a schedule', unschedule, 'nightly').argument('<name>', 'schedule name')
 }
 
-/** Describing a queue enters it in the catalog. */
+/** Gives each queue that it finds an entry in the catalog. */
 async function discover(session: Session, prefix: string): Promise<void> {
   const names = new Set<string>()
   for await (const { items } of scanPages(session, { span: spanOf(Buffer.from(prefix)), keysOnly: true }))
@@ -106,7 +107,15 @@ async function discover(session: Session, prefix: string): Promise<void> {
       const name = QUEUE_KEY.exec(keyOf(item))?.[1]
       if (name === undefined || names.has(name) || name.length > LIMITS.queueNameBytesMax) continue
       names.add(name)
-      await send(session, 'queues/describe', jsonKeyOf(name), {})
+      if (!(await send(session, 'queues/describe', jsonKeyOf(name), {})).exists) continue
+      // The queue exists, so its entry needs no time to protect it from a list.
+      const entry = {
+        kind: 'put',
+        key: `${QUEUE_CATALOG}${name}/`,
+        value: Buffer.from('0'),
+        condition: { kind: 'none' },
+      } as const
+      await callData(session.client, (data, call) => data.put(entry, call))
     }
 }
 
