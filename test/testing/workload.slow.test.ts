@@ -27,6 +27,8 @@ const KINDS = [
   'snapshot',
   'chunked-snapshot',
   'ingest',
+  'pause',
+  'schedule',
   'push',
   'take',
   'lock',

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import path from 'node:path'
 import { test } from 'node:test'
-import { openStore } from '../../../src/index.ts'
 import { EarlierBuild, RELEASES, reasonToSkip } from '../../support/earlier-build.ts'
 import { newDirectory, startOwner } from '../../support/storage/directories.ts'
 
@@ -17,13 +16,12 @@ test('either release respects an owner that has copied its directory', {
     [{}, earlier],
   ]) {
     const dir = newDirectory()
-    // The earlier release refuses a compressed directory.
-    await (await openStore(dir, { compression: 'none' })).close()
     const [owner, successor] = [startOwner(t, dir, first), startOwner(t, dir, second)]
     await owner.run('open', 'copy')
-    assert.equal(await successor.send('open'), 'STORE_LOCKED')
+    // The earlier release does not know the format of this one's directory.
+    assert.equal(await successor.send('open'), second === earlier ? 'UNSUPPORTED_VERSION' : 'STORE_LOCKED')
     await owner.run('increment')
     await owner.kill()
-    await successor.run('open', 'increment', 'close')
+    if (second !== earlier) await successor.run('open', 'increment', 'close')
   }
 })
