@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { hostname } from 'node:os'
 import type { Locator } from 'playwright-core'
 import { poll } from '../../../tools/dev/cluster/poll.ts'
 import type { ShardView } from '../../../tools/dev/cluster/process-cluster.ts'
@@ -158,7 +159,9 @@ export function operatingSteps({ cluster, viewer, step, visit }: Story): void {
     await dialog.getByRole('button', { name: 'Change', exact: true }).click()
     await dialog.getByText('Done.').waitFor()
     await closeOutcome(dialog)
-    assert.deepEqual((await store('s2')).labels, { zone: 'z1' })
+    // A store without the label soon receives its host name.
+    const { host = hostname(), ...others } = (await store('s2')).labels
+    assert.deepEqual([host, others], [hostname(), { zone: 'z1' }])
   })
 
   step('drains a store and returns it to service', async ({ page }) => {
