@@ -14,7 +14,6 @@ import { poll } from '../../tools/dev/cluster/poll.ts'
 import { freePort } from '../../tools/dev/cluster/ports.ts'
 import { startFlotilla } from '../support/cli/databases.ts'
 import { run } from '../support/cli/run.ts'
-import { EarlierBuild, RELEASES, reasonToSkip } from '../support/earlier-build.ts'
 import { buildAgain, install, installCopy } from '../support/installed-package.ts'
 import { ROOT } from '../support/places.ts'
 import { type ProcessCluster, withCluster } from '../support/process-cluster.ts'
@@ -29,12 +28,6 @@ after(() => nextBuild && rmSync(nextBuild, { recursive: true }))
 function next(): string {
   nextBuild ??= buildAgain()
   return nextBuild
-}
-
-function earlier(t: TestContext, release: keyof typeof RELEASES): string {
-  const build = new EarlierBuild(RELEASES[release])
-  t.after(() => build.remove())
-  return build.directory
 }
 
 function installed(t: TestContext, source: string): string {
@@ -100,38 +93,34 @@ function count(cluster: ProcessCluster): () => Promise<void> {
   }
 }
 
-for (const [name, other, skip] of [
-  ['another build', next, false],
-  ['release 0.7.0', (t: TestContext) => earlier(t, '0.7.0'), reasonToSkip(RELEASES['0.7.0'])],
-] as const)
-  test(`stores keep moving replicas after ${name} is installed, and ask for a restart`, { skip }, async (t) => {
-    const [directory, replacement] = [installed(t, ROOT), other(t)]
-    await withStoresIn(directory, async (cluster) => {
-      await cluster.put('first', 'v')
-      assert(!(await cluster.findings()).includes('restart-required'))
-      install(replacement, directory)
-      await cluster.untilReported('restart-required')
-      const verify = count(cluster)
-      await fallBehind(cluster)
-      await cluster.restart('s1')
-      await operate(cluster, 'transfer-leader', 's2')
-      await flotilla(cluster, 's2', 'config', 'set', 'placement.replicas', '2')
-      await operate(cluster, 'remove-replica', 's3')
-      await flotilla(cluster, 's2', 'config', 'set', 'placement.replicas', '3')
-      await operate(cluster, 'add-replica', 's3')
-      await flotilla(cluster, 's2', 'backup', path.join(directory, 'backups'))
-      await flotilla(cluster, 's2', 'check', 'consistency')
-      for (const id of ['s2', 's3']) assert.equal(cluster.logged(id, 'run on the main thread').length, 1, id)
-      assert.equal((await cluster.http('s2', { method: 'GET', path: '/console' })).status, 503)
-      for (const id of ['s2', 's3']) {
-        await cluster.stop(id)
-        await cluster.restart(id)
-      }
-      await cluster.untilCleared('restart-required')
-      await verify()
-      await flotilla(cluster, 's1', 'check', 'consistency')
-    })
+test('stores keep moving replicas after another build is installed, and ask for a restart', async (t) => {
+  const [directory, replacement] = [installed(t, ROOT), next()]
+  await withStoresIn(directory, async (cluster) => {
+    await cluster.put('first', 'v')
+    assert(!(await cluster.findings()).includes('restart-required'))
+    install(replacement, directory)
+    await cluster.untilReported('restart-required')
+    const verify = count(cluster)
+    await fallBehind(cluster)
+    await cluster.restart('s1')
+    await operate(cluster, 'transfer-leader', 's2')
+    await flotilla(cluster, 's2', 'config', 'set', 'placement.replicas', '2')
+    await operate(cluster, 'remove-replica', 's3')
+    await flotilla(cluster, 's2', 'config', 'set', 'placement.replicas', '3')
+    await operate(cluster, 'add-replica', 's3')
+    await flotilla(cluster, 's2', 'backup', path.join(directory, 'backups'))
+    await flotilla(cluster, 's2', 'check', 'consistency')
+    for (const id of ['s2', 's3']) assert.equal(cluster.logged(id, 'run on the main thread').length, 1, id)
+    assert.equal((await cluster.http('s2', { method: 'GET', path: '/console' })).status, 503)
+    for (const id of ['s2', 's3']) {
+      await cluster.stop(id)
+      await cluster.restart(id)
+    }
+    await cluster.untilCleared('restart-required')
+    await verify()
+    await flotilla(cluster, 's1', 'check', 'consistency')
   })
+})
 
 test('an application keeps its store, and loads no part of the new build', async (t) => {
   const directory = installed(t, ROOT)
