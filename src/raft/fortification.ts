@@ -13,7 +13,7 @@ import type { RaftCore } from './core.ts'
 import { LogRollbackError } from './log-rollback.ts'
 import { isQuorumOf } from './quorum.ts'
 import { hasCommittedInTerm } from './read-index.ts'
-import type { ReplicaId } from './types.ts'
+import type { Message, ReplicaId } from './types.ts'
 
 /**
  * Fortifies the leader of `term`. `commitIndex` is the highest committed index that this replica has acknowledged to
@@ -36,6 +36,17 @@ export function defortify(core: RaftCore, delayTicks: number): void {
   // The election timer was stopped. Advance it past leader stickiness, so that the replica can vote immediately.
   core.electionElapsed = core.options.electionTicks
   core.electionTimeoutTicks = core.options.electionTicks + delayTicks
+}
+
+/**
+ * Returns the response to a heartbeat that would change nothing in a fortifying follower, whose election timer is
+ * stopped. For any other message it returns undefined, and the message must be stepped.
+ */
+export function quiescentReply(core: RaftCore, message: Message): Message | undefined {
+  if (message.type !== 'Heartbeat' || message.to !== core.id || !core.isFortifying) return undefined
+  if (message.term !== core.term || message.from !== core.leader) return undefined
+  if (message.commitIndex > core.log.commitIndex) return undefined
+  return { type: 'HeartbeatReply', from: core.id, to: message.from, term: message.term, readId: message.readId }
 }
 
 /** Records on the leader that a member started or stopped fortifying it in this term. */

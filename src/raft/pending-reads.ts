@@ -26,6 +26,8 @@ export class PendingReads {
   newestId = 0
   /** True if a request has not yet been included in a heartbeat round. */
   isRoundDue = false
+  /** The recipients of the round that is due, or undefined for all voters. */
+  roundVoters: readonly ReplicaId[] | undefined
   /** Ticks since this replica became leader; the clock for the lease. */
   ticks = 0
   /** The id of the outstanding lease renewal round, or 0. */
@@ -43,6 +45,16 @@ export class PendingReads {
 
   get isEmpty(): boolean {
     return this.#pending.length === 0
+  }
+
+  has(readId: number): boolean {
+    return this.#pending.some((read) => read.readId === readId)
+  }
+
+  /** Two requests that share a round send it to all voters. */
+  requestRound(voters?: readonly ReplicaId[]): void {
+    this.roundVoters = this.isRoundDue ? undefined : voters
+    this.isRoundDue = true
   }
 
   nextId(): number {

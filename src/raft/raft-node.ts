@@ -23,13 +23,13 @@ import { assert } from '../base/index.ts'
 import { adoptCommitted } from './adopt.ts'
 import { RaftCore } from './core.ts'
 import { isAboutToCampaign, ordinaryCampaign, startCampaign, tickElection } from './elections.ts'
-import { canQuiesce, defortify, fortify, setFortifiedBy, supportedReadIndex } from './fortification.ts'
+import { canQuiesce, defortify, fortify, quiescentReply, setFortifiedBy, supportedReadIndex } from './fortification.ts'
 import { tickLeader } from './leader.ts'
 import { applyMembership } from './membership-apply.ts'
 import { encodeMembershipChange } from './membership-codec.ts'
 import { checkOptions, type RaftOptions } from './options.ts'
 import { type LeaderProposal, type Payload, proposeAsLeader } from './proposals.ts'
-import { requestRead, vouchedReadIndex, vouchingTerm } from './read-index.ts'
+import { requestRead, vouchedReadIndex, vouchingTerm, widenReadRound } from './read-index.ts'
 import { type AppendAck, acknowledgeAppend, acknowledgeApply, type Ready, ReadyBuilder } from './ready.ts'
 import { reportSnapshot, reportUnreachable, withhold } from './replication.ts'
 import type { ProposeMembershipResult, ProposeResult, ReadIndexResult, StepResult } from './results.ts'
@@ -197,9 +197,15 @@ export class RaftNode {
    * Starts a linearizable read (Thesis §6.4). The read may be served once a Ready contains a ReadState with the
    * returned id and its index is applied. If `softState` or the term changes first, the request is dropped and must be
    * retried. Each call returns a new id, and all requests before the next Ready share one heartbeat round.
+   * `voters` limits the recipients of that round.
    */
-  readIndex(): ReadIndexResult {
-    return requestRead(this.#core)
+  readIndex(voters?: readonly ReplicaId[]): ReadIndexResult {
+    return requestRead(this.#core, voters)
+  }
+
+  /** Repeats the round of a request to all voters. Returns false if the request is no longer pending. */
+  widenReadRound(readId: number): boolean {
+    return widenReadRound(this.#core, readId)
   }
 
   /**
@@ -275,6 +281,11 @@ export class RaftNode {
   /** Ends the fortification. The replica campaigns after `delayTicks` unless a leader contacts it. */
   defortify(delayTicks: number): void {
     defortify(this.#core, delayTicks)
+  }
+
+  /** The response to a message that needs neither `step` nor a Ready, if it is one. The host sends it at once. */
+  quiescentReply(message: Message): Message | undefined {
+    return quiescentReply(this.#core, message)
   }
 
   /** Records whether `member` fortifies this leader in the current term, in which case it needs no heartbeats. */

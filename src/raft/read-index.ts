@@ -9,7 +9,7 @@ import type { ReadIndexResult } from './results.ts'
 import { type Message, NO_REPLICA, type ReplicaId } from './types.ts'
 
 /** Starts a ReadIndex request, forwarding it if this is a follower. On success a ReadState has the same id. */
-export function requestRead(core: RaftCore): ReadIndexResult {
+export function requestRead(core: RaftCore, voters?: readonly ReplicaId[]): ReadIndexResult {
   if (core.role !== 'leader') {
     if (!core.options.forwardReads || core.leader === NO_REPLICA || core.role !== 'follower') {
       return { ok: false, reason: 'not-leader', leader: core.leader }
@@ -21,8 +21,15 @@ export function requestRead(core: RaftCore): ReadIndexResult {
   }
   if (!hasCommittedInTerm(core)) return { ok: false, reason: 'no-commit-in-term', leader: core.leader }
   const readId = core.reads.nextId()
-  begin(core, { readId, index: core.log.commitIndex, ...LOCAL_READ })
+  begin(core, { readId, index: core.log.commitIndex, ...LOCAL_READ }, voters)
   return { ok: true, readId }
+}
+
+/** Repeats the round of a request to all voters. Returns false if the request is no longer pending. */
+export function widenReadRound(core: RaftCore, readId: number): boolean {
+  if (!core.reads.has(readId)) return false
+  core.reads.requestRound()
+  return true
 }
 
 /**
@@ -81,7 +88,7 @@ export function hasCommittedInTerm(core: RaftCore): boolean {
   return core.log.term(core.log.commitIndex) === core.term
 }
 
-function begin(core: RaftCore, read: PendingRead): void {
+function begin(core: RaftCore, read: PendingRead, voters?: readonly ReplicaId[]): void {
   if (holdsLease(core)) {
     completeRead(core, read)
     return
@@ -89,7 +96,7 @@ function begin(core: RaftCore, read: PendingRead): void {
   core.reads.add(read)
   confirmReads(core)
   // A sole voter has already confirmed the read and needs no round.
-  if (!core.reads.isEmpty) core.reads.isRoundDue = true
+  if (!core.reads.isEmpty) core.reads.requestRound(voters)
 }
 
 /** Completes the reads that a quorum has confirmed. A leader that is a voter counts towards that quorum. */

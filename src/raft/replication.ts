@@ -121,8 +121,8 @@ export function broadcastHeartbeat(core: RaftCore): void {
 }
 
 /**
- * Sends one heartbeat round for all new reads. It goes to every voter, so that a failed or distant one delays no read.
- * If it is lost, the next periodic heartbeat carries the same id.
+ * Sends one heartbeat round for all new reads, to every voter unless the host has chosen some. If it is lost, the next
+ * periodic heartbeat carries the same id.
  */
 export function flushReadRound(core: RaftCore): void {
   if (!core.reads.isRoundDue) return
@@ -131,7 +131,7 @@ export function flushReadRound(core: RaftCore): void {
   for (let i = 0; i < ids.length; i++) {
     const progress = all[i] as Progress
     const peer = ids[i] as ReplicaId
-    if (peer === core.id || progress.isLearner) continue
+    if (peer === core.id || progress.isLearner || core.reads.roundVoters?.includes(peer) === false) continue
     sendHeartbeat(core, peer, progress, core.reads.newestPendingId)
   }
 }

@@ -7,6 +7,7 @@ import {
   appendReply,
   ELECTION_TICKS,
   heartbeat,
+  heartbeatReply,
   type TestNode as Node,
   ofType,
   only,
@@ -76,6 +77,19 @@ test('a leader of a later term ends fortification', () => {
   assert.equal(node.raft.isFortifying, false)
   node.tick(2 * ELECTION_TICKS)
   assert.deepEqual(votes(node, 5), [true])
+})
+
+test('a fortifying follower responds without a step only to a heartbeat of its leader that changes nothing', () => {
+  const node = fortifyingFollower()
+  assert.deepEqual(node.raft.quiescentReply(heartbeat(2, 1, 1, 1, 7)), heartbeatReply(1, 2, 1, 7))
+  assert.equal(node.raft.quiescentReply(heartbeat(2, 1, 1, 2, 7)), undefined, 'a later commit index')
+  assert.equal(node.raft.quiescentReply(heartbeat(2, 1, 2, 1, 7)), undefined, 'a later term')
+  // The same replica leads again, so only the term tells the heartbeat of its deposed leadership apart.
+  node.step(heartbeat(2, 1, 3))
+  node.drain()
+  assert.equal(node.raft.quiescentReply(heartbeat(2, 1, 3, 1, 8)), undefined, 'the election timer runs')
+  assert.equal(node.raft.fortify(2, 3, 1), true)
+  assert.equal(node.raft.quiescentReply(heartbeat(2, 1, 1, 1, 8)), undefined, 'an earlier term')
 })
 
 test('a leadership transfer overrides fortification', () => {

@@ -26,6 +26,21 @@ test('a confirmed read uses the commit index at the time of its request (Thesis 
   assert.deepEqual(node.reads, [{ readId, index: 1 }])
 })
 
+test('a round goes to the chosen voters, and to all once it is widened or shared', () => {
+  const node = new TestNode().lead(2, 3)
+  const recipients = (): number[] => ofType(node.drain(), 'Heartbeat').map(({ to }) => to)
+  const round = node.raft.readIndex([3])
+  assert.ok(round.ok)
+  assert.deepEqual(recipients(), [3])
+  assert.equal(node.raft.widenReadRound(round.readId), true)
+  assert.deepEqual(recipients(), [2, 3])
+  node.step(heartbeatReply(2, 1, 1, round.readId))
+  assert.equal(node.raft.widenReadRound(round.readId), false)
+  node.raft.readIndex()
+  node.raft.readIndex([3])
+  assert.deepEqual(recipients(), [2, 3])
+})
+
 test('each request has a new id, which a response to an older id does not confirm', () => {
   const node = new TestNode().lead(2, 3)
   const first = askedId(node)

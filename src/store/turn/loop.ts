@@ -10,8 +10,8 @@
  * 2. Tick the active replicas, if a tick is due. Messages come first, so that after a process stall a queued heartbeat
  *    still prevents an election. Quiescent replicas get no ticks (`StoreLiveness`).
  * 3. For each dirty replica: propose its queued writes unless a log write is running, and confirm its reads
- *    (`submission.ts`); handle its `Ready`; apply committed entries (`applier.ts`); and serve the requests that waited
- *    for them (`read-server.ts`).
+ *    (`submission.ts`, `read-rounds.ts`); handle its `Ready`; apply committed entries (`applier.ts`); and serve the
+ *    requests that waited for them (`read-server.ts`).
  * 4. Start one log write for all groups, unless one is running.
  * 5. Admit waiting writes (`admission.ts`). The next turn proposes them.
  * 6. Start one batched engine read for the keys that are not in memory.
@@ -74,6 +74,7 @@ import { Fetcher } from './fetcher.ts'
 import type { LoopHooks, LoopOptions } from './loop-hooks.ts'
 import { type LoopStats, newLoopStats } from './loop-stats.ts'
 import { Outgoing } from './outgoing.ts'
+import { ReadRounds } from './read-rounds.ts'
 import { ReadScheduler } from './read-scheduler.ts'
 import { ReadServer } from './read-server.ts'
 import { RecentlyActive } from './recently-active.ts'
@@ -121,6 +122,7 @@ export class Loop {
   readonly #applyReads: ApplyReads
   readonly #applier: Applier
   readonly #reader: ReadServer
+  readonly #rounds: ReadRounds
   readonly #replicas: ReadonlyMap<number, Replica>
   readonly #snapshots = new OfferedSnapshots()
   readonly #outgoing: Outgoing
@@ -199,6 +201,7 @@ export class Loop {
       this.contention,
       this.reads,
     )
+    this.#rounds = new ReadRounds(options.clock, () => this.#schedule(), wake)
     this.stale = new StaleReads(options.clock, suspendAwareClock, this.#serveStale.bind(this), wake)
     this.#heartbeatTicks = options.raft.heartbeatTicks
     this.liveness = new StoreLiveness({
@@ -253,6 +256,7 @@ export class Loop {
     this.#stopped = true
     this.#ticker.stop()
     this.#lateTimer?.cancel()
+    this.#rounds.stop()
     this.contention.stop()
     this.stale.close()
     this.retention.stop()
@@ -353,6 +357,7 @@ export class Loop {
     this.#rpc?.assignTimestamps()
     this.#nowMs = this.#clock.nowMs()
     this.#drain()
+    this.#rounds.widenOverdue(this.#nowMs)
     if (this.#ticker.isDue) this.#tick()
     const dirty = this.#dirty
     this.#dirty = []
@@ -382,6 +387,12 @@ export class Loop {
     this.#messages = []
     for (const { replica, message } of messages) {
       if (replica.isRetired) continue
+      const reply = replica.isTicking || replica.installing ? undefined : replica.raft.quiescentReply(message)
+      if (reply !== undefined) {
+        this.#outgoing.send(replica, reply)
+        continue
+      }
+      if (message.type === 'HeartbeatReply') this.#rounds.onReply(replica, message, this.#nowMs)
       this.#step(replica, message)
       this.wake(replica)
     }
@@ -453,7 +464,7 @@ export class Loop {
         this.#logWrite,
         this.contention,
       )
-    const readsWait = !beginReads(replica, this.liveness)
+    const readsWait = !beginReads(replica, this.liveness, this.#rounds, this.#nowMs)
     if (replica.raft.hasReady()) this.#handleReady(replica, replica.raft.ready())
     // The Ready may have started a snapshot installation. Reads must wait for it.
     if (replica.installing) return

@@ -6,6 +6,7 @@ import { notLeader, overloaded, staleEpoch, timeUnknown } from '../replica/error
 import { type Replica, unloggedWriteReply } from '../replica/replica.ts'
 import type { WriteBarrier } from '../replica/write-barrier.ts'
 import { inTurns } from './admission.ts'
+import type { ReadRounds } from './read-rounds.ts'
 import type { TracedWrites } from './traced-writes.ts'
 
 /** `leasedReadIndex` returns the index that a read must wait for, or undefined if the replica holds no valid lease. */
@@ -120,7 +121,7 @@ export function confirmVouched(replica: Replica, call: Call): boolean {
 }
 
 /** Confirms queued reads by lease or starts a ReadIndex round. Returns false if a round cannot be started yet. */
-export function beginReads(replica: Replica, leases: Leases): boolean {
+export function beginReads(replica: Replica, leases: Leases, rounds: ReadRounds, nowMs: number): boolean {
   if (!replica.reads.hasQueued) return true
   const leased = leases.leasedReadIndex(replica)
   if (leased !== undefined) {
@@ -128,7 +129,7 @@ export function beginReads(replica: Replica, leases: Leases): boolean {
     return true
   }
   if (!replica.reads.wantsRound) return true
-  const round = replica.raft.readIndex()
+  const round = rounds.start(replica, nowMs)
   if (round.ok) {
     replica.reads.roundStarted(round.readId)
     return true
