@@ -166,3 +166,28 @@ for (const [named, keys, isSent] of [
       )
       assert.equal(textIn(context.dialogs.render()).includes('names another job'), !isSent)
     })
+
+for (const [state, isTaken] of [
+  ['waiting', false],
+  ['waiting', true],
+  ['active', true],
+] as const) {
+  const isSent = isTaken === (state === 'active')
+  test(`Remove of a job displayed as ${state} is ${isSent ? 'sent' : 'refused'} if a worker ${isTaken ? 'holds' : 'does not hold'} it`, async (t) => {
+    const keys = { [ITEM]: 'mail', ...(isTaken && { [ITEM.replace('items', 'taken')]: 'lock' }) }
+    const jobs = [{ id: '5-x', state, value: 'mail', encoding: 'utf8', attempts: 1 }]
+    const counts = { waiting: 1, active: 1, delayed: 0, dead: 0, oldestAge: null }
+    const { context, sent, confirm } = fakeConsole(t, ({ path }) => {
+      const items = Object.entries(keys).flatMap(([key, value]) => (path.includes(`=${key}&`) ? [{ value }] : []))
+      return { ...counts, exists: true, items, jobs, schedules: [], prefixes: [], next: null }
+    })
+    const page = openData(context, routeOf('#/data?prefix=q/'))
+    await page.refresh()
+    click(page.render(), 'Remove …')
+    await confirm()
+    assert.equal(
+      sent.some(({ path }) => path.includes('queues/cancel')),
+      isSent,
+    )
+  })
+}

@@ -36,7 +36,9 @@ export async function checkIdentity(client: Client, queue: string, job: Displaye
       documentBytes(stored.value ?? '', stored.encoding),
       documentBytes(job.value, job.encoding),
     ]
-    if (PLACES[job.state].test(key) && compareKeys(found, displayed) === 0) return
+    const isActive = key.startsWith('items/') && (await read(key.replace('items/', 'taken/'))) !== undefined
+    const hasState = PLACES[job.state].test(key) && isActive === (job.state === 'active')
+    if (hasState && compareKeys(found, displayed) === 0) return
     throw new Failure(
       'the job has changed its state, or its id now names another job',
       'PRECONDITION_FAILED',
