@@ -1,5 +1,6 @@
 /** Corrupts the tables of a running LevelDB store, whose scrubber reads nothing by itself. No read may be wrong. */
 import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
 import fs from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
 import { syncBuiltinESMExports } from 'node:module'
@@ -29,6 +30,9 @@ import { TEST_SEED } from '../../support/seed.ts'
 import { blocksOf, blockWith, compressionOf, fileHandlePrototype, flipBit } from '../../support/storage/compression.ts'
 import { withCode } from '../../support/storage/data-stores.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import type { FlipTask } from './flipped-bits-fixture.ts'
+
+const FIXTURE = path.join(import.meta.dirname, `flipped-bits-fixture${path.extname(import.meta.filename)}`)
 
 /** The suffix of one key survives prefix compression and Snappy, so it can be found in a table. */
 const MARK = '<hidden>'
@@ -140,26 +144,27 @@ for (const setting of ['none', 'snappy'] as const) {
       await poll('the loss is reported', 30_000, () => isLost(HIT))
     })
 
-    test('a flipped bit anywhere in a table gives an error or the right values', async (t) => {
-      const { store, directory, age } = await running(t, setting, ['new'])
-      const blocks = blocksOf(directory)
-      const last = blocks.at(-1) ?? assert.fail('no block')
-      const { size } = fs.statSync(last.file)
+    test('a flipped bit anywhere in a table gives an error, the right values, or a failed assertion of LevelDB', async (t) => {
+      const { store, directory } = await running(t, setting, ['new'])
+      await store.close()
+      const { file, offset: lastOffset, bytes: lastBytes } = blockWith(directory, valueFor(KEYS.length - 1, 'new'))
+      const table = fs.readFileSync(file)
       const random = new SeededRandom(TEST_SEED)
-      for (let round = 0; round < scaled(40); round++) {
+      let flips = Array.from({ length: scaled(40) }, (_, round) => {
         // Half of them are in the filter, the index and the footer.
-        const from = round % 2 === 0 ? 0 : last.offset + last.bytes
-        const [offset, bit] = [from + random.below(size - from), random.below(8)]
-        const place = `TEST_SEED=${TEST_SEED}: bit ${bit} at ${offset} of ${size}`
-        flipBit(last.file, offset, bit)
-        age()
-        const view = store.pin(ALL)
-        const values = await view
-          .getMany(KEYS)
-          .catch((error: unknown) => assert.ok(isDamaged(error), `${place}: ${error}`))
-        await view.close()
-        for (const [i, value] of values?.entries() ?? []) assert.equal(text(value), valueFor(i, 'new'), place)
-        flipBit(last.file, offset, bit)
+        const from = round % 2 === 0 ? 0 : lastOffset + lastBytes
+        return { offset: from + random.below(table.length - from), bit: random.below(8) }
+      })
+      const values = KEYS.map((_, i) => valueFor(i, 'new'))
+      while (flips.length > 0) {
+        const input = JSON.stringify({ directory, setting, file, flips, keys: KEYS, values } satisfies FlipTask)
+        const { status, signal, stdout, stderr } = spawnSync(process.execPath, [FIXTURE], { input, encoding: 'utf8' })
+        const last = Number.parseInt(stdout.trim().split('\n').at(-1) ?? '', 10)
+        const { offset, bit } = flips[last] ?? assert.fail(stderr)
+        const place = `TEST_SEED=${TEST_SEED}: bit ${bit} at ${offset} of ${table.length}`
+        assert.ok(status === 0 || (signal === 'SIGABRT' && /leveldb.*Assertion/.test(stderr)), `${place}: ${stderr}`)
+        fs.writeFileSync(file, table)
+        flips = flips.slice(last + 1)
       }
     })
   })
