@@ -55,15 +55,21 @@ export async function storedForm(
   if (old === undefined) return JSON.stringify(form)
   const candidate = await mergedForm(search, old, form)
   if (candidate === undefined) await requireNothingLost(old, [[]])
-  const plain = candidate ?? form
-  let kept = plain
-  // The new place of a time may not accept its old spelling.
-  for (const followsMoves of [true, false]) {
-    kept = withTimeDigits(old.stored, old.search.output.tree, plain, search.output.tree, followsMoves)
-    if (kept === plain || (await search.readsBack(kept))) break
-    kept = plain
-  }
+  const kept = await withAcceptedDigits(search, old, candidate ?? form)
   return JSON.stringify(await indexable(search, kept, indexes, 'update'))
+}
+
+/** Restores the stored spelling of times, except in the places whose schema rejects it. */
+async function withAcceptedDigits(search: InputSearch, old: Found, plain: unknown): Promise<unknown> {
+  const restore = (accepts: (place: string) => boolean): unknown =>
+    withTimeDigits(old.stored, old.search.output.tree, plain, search.output.tree, accepts)
+  const places = new Set<string>()
+  const everywhere = restore((place) => places.add(place).has(place))
+  if (places.size === 0 || (await search.readsBack(everywhere))) return everywhere
+  const accepted = new Set<string>()
+  for (const place of places.values().take(HIDDEN_FIELDS_MAX))
+    if (await search.readsBack(restore((each) => each === place || accepted.has(each)))) accepted.add(place)
+  return restore((place) => accepted.has(place))
 }
 
 /** Returns undefined if no merge has the result that the caller wants. */

@@ -34,7 +34,9 @@ export function indexedJson(stored: unknown, seen: unknown): unknown {
 interface Time {
   readonly value: unknown
   readonly seen: NonJson
-  /** Its reading, and its path without array positions. */
+  /** Its path without array positions. */
+  readonly place: string
+  /** Its reading and its place. */
   readonly key: string
   readonly parent: unknown
   /** Whether it lies in an object within an array, where no index can reach it. */
@@ -43,14 +45,14 @@ interface Time {
 
 /**
  * Restores the stored times in the elements that an update has changed or moved, which no merge recognises. `before` and
- * `after` are the outputs of the two records.
+ * `after` are the outputs of the two records. A time is restored only if `accepts` its place.
  */
 export function withTimeDigits(
   stored: unknown,
   before: unknown,
   next: unknown,
   after: unknown,
-  followsMoves: boolean,
+  accepts: (place: string) => boolean,
 ): unknown {
   const olds: Time[] = []
   mapTimes(stored, before, (time) => olds.push(time))
@@ -69,14 +71,14 @@ export function withTimeDigits(
     position++
   })
   // An element may have moved to another array.
-  const lostAnywhere = Map.groupBy(followsMoves ? [...lost.values()].flat() : [], withoutParents)
+  const lostAnywhere = Map.groupBy([...lost.values()].flat(), withoutParents)
   position = 0
   return mapTimes(next, after, (time) => {
     const { value, seen, key, isInElement } = time
     const candidates = lost.get(key)?.length || !isInElement ? lost.get(key) : lostAnywhere.get(withoutParents(time))
     const times = kept.has(position++) ? [] : (candidates ?? [])
     if (times.every((old) => unseenDigits(old.value, seen) === undefined)) return value
-    if (times.every((old) => old.value === times[0]?.value)) return times[0]?.value
+    if (times.every((old) => old.value === times[0]?.value)) return accepts(time.place) ? times[0]?.value : value
     throw invalidArgument(
       'the update changes or moves elements whose times differ by less than a millisecond, which a Date cannot tell apart',
       'change one element at a time, or read such times as strings',
@@ -97,7 +99,8 @@ function mapTimes(record: unknown, tree: unknown, replace: (time: Time) => unkno
         map(value[name], childOf(seen, name), `${place}\0${name}`, value, isInArray),
       )
     if (!(seen instanceof NonJson && seen.isTime)) return value
-    return replace({ value, seen, key: seen.json + place, parent, isInElement: isInArray && parent !== undefined })
+    const isInElement = isInArray && parent !== undefined
+    return replace({ value, seen, place, key: seen.json + place, parent, isInElement })
   }
   return map(record, tree, '', undefined, false)
 }

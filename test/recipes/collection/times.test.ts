@@ -171,3 +171,14 @@ collectionTest('a moved time is stored as it reads if its new place needs that',
     assert.deepEqual(await db.json().get('lists/id/1'), { todo: [{ ...other, n: 1 }], ...moved })
   }
 })
+
+collectionTest('a moved time keeps its digits although the new place of another one rejects them', async ({ db }) => {
+  const lenient = z.array(z.object({ at: z.coerce.date() }))
+  const strict = z.array(z.object({ at: z.iso.datetime().transform((at) => new Date(at)) }))
+  const lists = new Collection(db, 'lists', { schema: z.object({ todo: lenient, done: strict, later: lenient }) })
+  const other = { at: '2027-01-01T00:00:00.333444Z' }
+  const done = [{ at: '2027-03-03T10:00:00.123Z' }]
+  await db.json().put('lists/id/1', { todo: [{ at: '2027-03-03T12:00:00.123456+02:00' }, other], done: [], later: [] })
+  await lists.update('1', ({ todo }) => ({ todo: [], done, later: todo.slice(1) }))
+  assert.deepEqual(await db.json().get('lists/id/1'), { todo: [], done, later: [other] })
+})
