@@ -45,9 +45,14 @@ test('a token lists only the queues that it covers, and only a writer controls t
   await root.put('b/shop/items/4006381333931001', 'pen')
   await root.put('b/page/last', '7')
   await root.transact(async (tx) => Queue.pushIn(tx, 'b/outbox', 'job'))
+  // A restore of a prefix brings no entry of the catalog.
+  await root.put('b/restored/last', '0')
+  await root.put('b/restored/paused', String(Date.now()))
+  await post('tenant', 'retry', { queue: 'b/shop' })
   const keyCount = await root.count()
   const exists = async (queue: string) => (await post('viewer', 'describe', { queue })).exists
   assert.deepEqual(await Promise.all(['b/shop', 'b/page', 'b/outbox', 'b/one'].map(exists)), [false, false, true, true])
+  assert.equal(await exists('b/restored'), true)
   assert.equal(await root.count(), keyCount)
 
   const writes = {

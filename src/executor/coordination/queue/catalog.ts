@@ -83,8 +83,7 @@ export class Catalog {
 
   /** Ordinary data can resemble a queue, so one without an entry needs keys that only a queue would have. */
   async describe(draft: Draft, keys: QueueLayout): Promise<Results['queues/describe']> {
-    await draft.fetch([keys.last, keys.paused])
-    const isQueue = (await exists(draft, keys)) && ((await isUnmistakable(draft, keys)) || (await this.#hasEntry(keys)))
+    const isQueue = (await isUnmistakable(draft, keys)) || ((await exists(draft, keys)) && (await this.#hasEntry(keys)))
     return { exists: isQueue, paused: isQueue && isPause(draft.peek(keys.paused)?.value) }
   }
 
@@ -143,7 +142,7 @@ export class Catalog {
   }
 
   async #repair(draft: Draft, keys: QueueLayout): Promise<void> {
-    if (!(await this.#hasEntry(keys)) && (await exists(draft, keys))) await this.enter(keys, 'absent')
+    if (!(await this.#hasEntry(keys)) && (await isUnmistakable(draft, keys))) await this.enter(keys, 'absent')
   }
 
   async #hasEntry({ base }: QueueLayout): Promise<boolean> {
@@ -164,17 +163,26 @@ async function exists(draft: Draft, keys: QueueLayout): Promise<boolean> {
   return false
 }
 
-/** Whether the counter is a time in microseconds or has a job or schedule beside it, or a job's key has its whole form. */
+/**
+ * Whether the counter is a time in microseconds or has a job, pause or schedule beside it, or a job has been delivered, or
+ * a job's key has its whole form.
+ */
 async function isUnmistakable(draft: Draft, keys: QueueLayout): Promise<boolean> {
   const startsWith = async (prefix: Key, form: RegExp): Promise<boolean> =>
     (await draft.list(...below(prefix), 1)).items.some(({ key }) => form.test(key.slice(prefix.length)))
-  const counter = bytesToLatin1(draft.peek(keys.last)?.value.subarray(0, 17) ?? new Uint8Array())
+  await draft.fetch([keys.last, keys.paused])
+  const [counter = '', pause = ''] = [keys.last, keys.paused].map((key) =>
+    bytesToLatin1(draft.peek(key)?.value.subarray(0, 17) ?? new Uint8Array()),
+  )
   if (/^[1-4]\d{15}$/.test(counter)) return true
+  const [item] = (await draft.list(...below(keys.items), 1)).items
+  const number = item?.key.slice(keys.items.length) ?? ''
+  const isNumbered = /^\d{16}$/.test(number)
   if (/^\d{1,16}$/.test(counter)) {
-    const { items } = await draft.list(...below(keys.items), 1)
-    if (items.some(({ key }) => Number(keys.numberOf(key)) <= Number(counter))) return true
+    if (/^\d{13}$/.test(pause) || (isNumbered && Number(number) <= Number(counter))) return true
     if (await startsWith(keys.upcoming, /^\d{16}\/[^/]+$/)) return true
   }
+  if (isNumbered && (await startsWith(keys.attempts, /^\d{16}$/))) return true
   return (
     (await startsWith(keys.scheduled, /^\d{16}\/\d{16}.*\/\d+$/)) ||
     (await startsWith(keys.dead, /^\d{16}[^/]+\/(.*\/)?\d+$/))
