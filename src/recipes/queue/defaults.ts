@@ -4,7 +4,8 @@
  * so that derived fields follow, and put them in the output, in case the schema rejects or transforms them.
  *
  * A *default* is a field that the schema adds or replaces. It is kept if further validations give it another value, or if it
- * fills a gap and may be a time. A constant or a conversion thus costs no request. Nothing here can fail a job.
+ * may be a time that the job does not contain. A constant or a conversion thus costs no request. An array whose elements the
+ * schema moves is kept whole, because positions identify nothing in it. Nothing here can fail a job.
  *
  * Filling in the defaults at the push instead would miss the jobs of other producers, give all jobs of a schedule the same
  * ones, and make a repeated push differ from the first.
@@ -48,22 +49,27 @@ export class DefaultedInput<Value> {
   }
 
   /** Replaces the generated fields of `output` with the kept ones, unless another version of the schema has another type. */
-  restore(output: Value): void {
-    for (const [path, value] of parseDefaults(this.#kept)) {
-      const [parent, name] = [fieldAt(output, path.slice(0, -1)), path.at(-1) as string]
+  restore(output: Value): Value {
+    const holder = { output }
+    for (const [relative, value] of parseDefaults(this.#kept)) {
+      const path = ['output', ...relative]
+      const [parent, name] = [fieldAt(holder, path.slice(0, -1)), path.at(-1) as string]
       const generated = ownField(parent, name)
       if (generated !== undefined && Object(generated).constructor === Object(value).constructor)
         Reflect.set(parent as Fields, name, value)
     }
+    return holder.output
   }
 
   /** Returns the defaults to store, or undefined if there are no new ones. Those nearest to the top fill the limit first. */
   async toKeep(output: Value, inputBytes: number): Promise<string | undefined> {
     const [input, kept] = [this.#withKept(), parseDefaults(this.#kept)]
     const keptPaths = new Set(kept.map(([path]) => JSON.stringify(path)))
-    let constant = changedFields(input, output).filter(
-      ([path]) => !path.some((_, i) => keptPaths.has(JSON.stringify(path.slice(0, i + 1)))),
+    const isResized = Array.isArray(input) && Array.isArray(output) && input.length !== output.length
+    const changed = (isResized ? [[[], output] as const] : changedFields(input, output)).filter(
+      ([path]) => !keptPaths.has('[]') && !path.some((_, i) => keptPaths.has(JSON.stringify(path.slice(0, i + 1)))),
     )
+    let constant = changed
     let varying: Default[] = []
     let repeats = Math.min(REPEATS_MAX, Math.ceil(REPEATED_BYTES_MAX / inputBytes))
     while (constant.length > 0 && repeats-- > 0) {
@@ -75,13 +81,12 @@ export class DefaultedInput<Value> {
       constant = groups.get(true) ?? []
       varying = varying.concat(groups.get(false) ?? [])
     }
-    const times = constant.filter(([path, value]) => fieldAt(input, path) == null && TIME.test(encode(value) ?? ''))
+    const job = new Comparison(input, output)
+    const found = job.withWholeArrays(varying.concat(constant.filter((each) => job.mayBeTime(each))), changed, varying)
     const entries = kept.flatMap((each) => encode(each) ?? [])
     const keptCount = entries.length
     let chars = `[${entries}]`.length
-    for (const each of withWholeArrays(varying.concat(times), input, output).sort(
-      ([one], [other]) => one.length - other.length,
-    )) {
+    for (const each of found.sort(([one], [other]) => one.length - other.length)) {
       const entry = encode(each)
       if (entry === undefined || chars + entry.length >= LIMITS.jobDefaultsCharsMax) continue
       entries.push(entry)
@@ -108,8 +113,8 @@ export class DefaultedInput<Value> {
   #withKept(): unknown {
     const input = this.#parse()
     for (const [path, value] of parseDefaults(this.#kept)) {
-      const [parent, name] = [fieldAt(input, path.slice(0, -1)), path.at(-1) as string]
-      if (isRecord(parent) && !Object.hasOwn(parent, name))
+      const [parent, name] = [fieldAt(input, path.slice(0, -1)), path.at(-1)]
+      if (name !== undefined && isRecord(parent) && !Object.hasOwn(parent, name))
         Object.defineProperty(parent, name, { value, enumerable: true, writable: true, configurable: true })
     }
     return input
@@ -118,18 +123,74 @@ export class DefaultedInput<Value> {
 
 type Valid<Value> = { readonly value: Value } | undefined
 
-/** If a given value within an array varies, the schema may reorder the elements, so positions identify nothing. */
-function withWholeArrays(defaults: readonly Default[], input: unknown, output: unknown): Default[] {
-  const arrayOf = ([path]: Default): string => {
-    const length = path.findIndex((_, i) => Array.isArray(fieldAt(output, path.slice(0, i))))
-    return length < 0 ? '' : JSON.stringify(path.slice(0, length))
+/** Tells the values that a schema has generated from those that it has converted or moved. */
+class Comparison {
+  readonly #input: unknown
+  readonly #output: unknown
+  /** The scalars of the input as text, and the milliseconds of those that are times. Built on demand. */
+  #given: ReadonlySet<string> | undefined
+
+  constructor(input: unknown, output: unknown) {
+    this.#input = input
+    this.#output = output
   }
-  return [...Map.groupBy(defaults, arrayOf)].flatMap(([array, group]): Default[] => {
-    if (array === '' || group.every(([path]) => fieldAt(input, path) == null)) return group
-    const path = JSON.parse(array) as Path
-    // A job that is itself an array cannot be replaced.
-    return path.length > 0 ? [[path, fieldAt(output, path)]] : []
+
+  /** Only in an array can a generated time take the position of a given value. */
+  mayBeTime([path, value]: Default): boolean {
+    if (!TIME.test(encode(value) ?? '')) return false
+    if (fieldAt(this.#input, path) == null) return true
+    if (this.#arrayOf(path) === undefined) return false
+    return scalarsOf(value).some((each) => TIME.test(each) && !this.#isGiven(each))
+  }
+
+  /**
+   * Replaces the defaults within an array that has moved elements with that array. If it cannot be stored, they stay only if
+   * the order does not vary, or they would end up in other elements.
+   */
+  withWholeArrays(defaults: readonly Default[], changed: readonly Default[], varying: readonly Default[]): Default[] {
+    if (defaults.length === 0) return []
+    const byArray = (list: readonly Default[]) => Map.groupBy(list, ([path]) => this.#arrayOf(path))
+    const [reordered, shuffled] = [changed, varying].map((list) => byArray(list.filter((each) => this.#isMoved(each))))
+    return [...byArray(defaults)].flatMap(([array, group]) => {
+      if (array === undefined || !reordered?.has(array)) return group
+      const path = JSON.parse(array) as Path
+      const whole: Default = [path, fieldAt(this.#output, path)]
+      if ((encode(whole)?.length ?? Number.POSITIVE_INFINITY) + 2 < LIMITS.jobDefaultsCharsMax) return [whole]
+      return shuffled?.has(array) ? [] : group
+    })
+  }
+
+  #isMoved([path, value]: Default): boolean {
+    const given = fieldAt(this.#input, path)
+    if (given == null || this.#arrayOf(path) === undefined) return false
+    const own = new Set(scalarsOf(given).flatMap(readingsOf))
+    return scalarsOf(value).some((each) => !own.has(each) && this.#isGiven(each))
+  }
+
+  #isGiven(scalar: string): boolean {
+    this.#given ??= new Set(scalarsOf(this.#input).flatMap(readingsOf))
+    return this.#given.has(scalar)
+  }
+
+  /** The outermost array on a path, or at its end, as the JSON of that array's path. */
+  #arrayOf(path: Path): string | undefined {
+    for (let length = 0; length <= path.length; length++)
+      if (Array.isArray(fieldAt(this.#output, path.slice(0, length)))) return JSON.stringify(path.slice(0, length))
+    return undefined
+  }
+}
+
+/** A date counts as its milliseconds. A value that could not be stored has none. */
+function scalarsOf(root: unknown): string[] {
+  const scalars: string[] = []
+  JSON.parse(encode(root) ?? 'null', (_, value) => {
+    if (typeof value !== 'object') scalars.push(String(value))
   })
+  return scalars
+}
+
+function readingsOf(scalar: string): string[] {
+  return TIME.test(scalar) ? [scalar, String(Date.parse(scalar))] : [scalar]
 }
 
 function changedFields(input: unknown, output: unknown, path: Path = [], found: Default[] = []): Default[] {
@@ -197,5 +258,5 @@ function parseDefaults(text: string | undefined): Default[] {
 }
 
 function isPath(path: unknown): boolean {
-  return Array.isArray(path) && path.length > 0 && path.every((name) => typeof name === 'string')
+  return Array.isArray(path) && path.every((name) => typeof name === 'string')
 }

@@ -50,8 +50,8 @@ export function jsonQueue<Value, Input>(
     if (schema === undefined) return await codec.decode(bytes, id)
     const { kept, keep } = defaultsOf(job) ?? {}
     const input = new DefaultedInput(schema, () => unvalidated.decode(bytes, id), kept)
-    const { value } = (await input.validateKept()) ?? { value: await codec.decode(bytes, id) }
-    input.restore(value)
+    const validated = (await input.validateKept()) ?? { value: await codec.decode(bytes, id) }
+    const value = input.restore(validated.value)
     const defaults = keep && (await input.toKeep(value, bytes.length))
     if (defaults !== undefined) await keep?.(defaults)
     return value

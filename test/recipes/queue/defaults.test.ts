@@ -121,3 +121,52 @@ test('an array that the schema reorders at random is kept whole or not at all', 
       if (length === 8) assert.deepEqual(values, Array(5).fill(values[0]))
     }
   }))
+
+const byKey = <Row extends { key: string }>(rows: Row[]): Row[] => rows.toSorted((a, b) => (a.key < b.key ? -1 : 1))
+const filled = z.string().transform((id) => id || randomUUID())
+const keyed = z.array(z.object({ n: z.number(), key }))
+const timed = z.array(z.object({ n: z.number(), at: z.number().default(() => Math.floor(Date.now() / 1_000)) }))
+const rowsOf = (rows: z.ZodType) => z.object({ rows })
+const TWO = [{ n: 0 }, { n: 1 }]
+
+for (const [name, schema, job] of [
+  ['a job that is an array', z.array(z.object({ id: filled, key })), [{ id: '' }]],
+  ['a job that is sorted at random', keyed.transform(byKey), TWO],
+  ['a job that is filtered', keyed.transform((all) => all.slice(1)), TWO],
+  [
+    'an array that is too long to store',
+    rowsOf(z.array(z.object({ id: filled, body: z.string() }))),
+    { rows: [{ id: '', body: 'x'.repeat(33_000) }] },
+  ],
+  [
+    'an array that is not JSON',
+    rowsOf(z.array(z.object({ id: filled, url: z.string().transform((url) => new URL(url)) }))),
+    { rows: [{ id: '', url: 'https://example.com/' }] },
+  ],
+  ['an array that is sorted asynchronously', rowsOf(keyed.transform(async (all) => byKey(all))), { rows: TWO }],
+  ['a filtered array with times', rowsOf(timed.transform((all) => all.slice(1))), { rows: TWO }],
+  [
+    'a reversed array with times',
+    rowsOf(timed.transform((all) => all.toReversed())),
+    { rows: [{ n: 0, at: 5 }, { n: 1 }] },
+  ],
+] as const)
+  test(`the defaults in ${name} stay the same`, () =>
+    TestCluster.with(CLUSTER, async ({ client: db }) => {
+      // A random order can repeat by chance.
+      for (let round = 0; round < 12; round++) {
+        const raw = new Queue(db, `q${round}`)
+        await raw.push(JSON.stringify(job))
+        const values = await valuesOfOneJob(raw.json(schema as z.ZodType))
+        assert.deepEqual(values, Array(5).fill(values[0]))
+      }
+    }))
+
+test('times that a schema converts in an array cost no request', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const schema = rowsOf(z.array(z.object({ at: z.coerce.date() })).transform((all) => all.toReversed()))
+    await new Queue(db, 'q').push('{"rows":[{"at":"2027-01-01T00:00:00Z"},{"at":"2027-01-02T00:00:00Z"}]}')
+    const counted = countRequests(db)
+    await take(new Queue(counted.client, 'q').json(schema))
+    assert.equal(counted.requests, 1)
+  }))
