@@ -357,8 +357,8 @@ export class Loop {
     this.#rpc?.assignTimestamps()
     this.#nowMs = this.#clock.nowMs()
     this.#drain()
-    this.#rounds.widenOverdue(this.#nowMs)
     if (this.#ticker.isDue) this.#tick()
+    this.#rounds.widenOverdue(this.#nowMs)
     const dirty = this.#dirty
     this.#dirty = []
     for (const replica of dirty) {
