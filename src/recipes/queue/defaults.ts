@@ -55,8 +55,7 @@ export class DefaultedInput<Value> {
       const path = ['output', ...relative]
       const [parent, name] = [fieldAt(holder, path.slice(0, -1)), path.at(-1) as string]
       const generated = ownField(parent, name)
-      if (generated !== undefined && Object(generated).constructor === Object(value).constructor)
-        Reflect.set(parent as Fields, name, value)
+      if (generated !== undefined && hasTypeOf(value, generated)) Reflect.set(parent as Fields, name, value)
     }
     return holder.output
   }
@@ -127,8 +126,8 @@ type Valid<Value> = { readonly value: Value } | undefined
 class Comparison {
   readonly #input: unknown
   readonly #output: unknown
-  /** The scalars of the input as text, and the milliseconds of those that are times. Built on demand. */
   #given: ReadonlySet<string> | undefined
+  #returned: ReadonlySet<string> | undefined
 
   constructor(input: unknown, output: unknown) {
     this.#input = input
@@ -137,9 +136,9 @@ class Comparison {
 
   /** Only in an array can a generated time take the position of a given value. */
   mayBeTime([path, value]: Default): boolean {
-    if (!TIME.test(encode(value) ?? '')) return false
-    if (fieldAt(this.#input, path) == null) return true
-    if (this.#arrayOf(path) === undefined) return false
+    const given = fieldAt(this.#input, path)
+    if (given == null) return TIME.test(encode(value) ?? '')
+    if (isConversion(given, value) || this.#arrayOf(path) === undefined) return false
     return scalarsOf(value).some((each) => TIME.test(each) && !this.#isGiven(each))
   }
 
@@ -160,11 +159,13 @@ class Comparison {
     })
   }
 
+  /** Whether the given value has left this position for another, and another one has taken its place. */
   #isMoved([path, value]: Default): boolean {
     const given = fieldAt(this.#input, path)
-    if (given == null || this.#arrayOf(path) === undefined) return false
+    if (given == null || isConversion(given, value) || this.#arrayOf(path) === undefined) return false
+    this.#returned ??= new Set(scalarsOf(this.#output))
     const own = new Set(scalarsOf(given).flatMap(readingsOf))
-    return scalarsOf(value).some((each) => !own.has(each) && this.#isGiven(each))
+    return !own.isDisjointFrom(this.#returned) && scalarsOf(value).some((each) => !own.has(each) && this.#isGiven(each))
   }
 
   #isGiven(scalar: string): boolean {
@@ -178,6 +179,29 @@ class Comparison {
       if (Array.isArray(fieldAt(this.#output, path.slice(0, length)))) return JSON.stringify(path.slice(0, length))
     return undefined
   }
+}
+
+/** Recognises the common conversions of a scalar cheaply. */
+function isConversion(given: unknown, value: unknown): boolean {
+  if (typeof given === 'object') return false
+  if (isDate(value)) return new Date(given as string).getTime() === value.getTime()
+  return typeof value !== 'object' && String(given).trim() === String(value)
+}
+
+/** A later version of the schema may return another type, or more fields in the elements of an array. */
+function hasTypeOf(kept: unknown, generated: unknown): boolean {
+  if (Object(kept).constructor !== Object(generated).constructor) return false
+  return !Array.isArray(generated) || fieldNamesOf(generated).isSubsetOf(fieldNamesOf(kept))
+}
+
+function fieldNamesOf(value: unknown, depth = 0, names = new Set<string>()): Set<string> {
+  if (depth < DEPTH_MAX && (Array.isArray(value) || isRecord(value)))
+    for (const name of Object.keys(value)) {
+      const field = ownField(value, name)
+      if (isRecord(value) && field !== undefined) names.add(name)
+      fieldNamesOf(field, depth + 1, names)
+    }
+  return names
 }
 
 /** A date counts as its milliseconds. A value that could not be stored has none. */

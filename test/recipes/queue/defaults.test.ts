@@ -170,3 +170,30 @@ test('times that a schema converts in an array cost no request', () =>
     await take(new Queue(counted.client, 'q').json(schema))
     assert.equal(counted.requests, 1)
   }))
+
+test('a later version of the schema gets its new field, and the kept defaults unless it reorders their array', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const row = z.object({ tag: z.string().toLowerCase(), name: z.string(), key })
+    const job = {
+      rows: [
+        { tag: 'A', name: 'one', quantity: 2 },
+        { tag: 'a', name: 'two', quantity: 3 },
+      ],
+    }
+    for (const isReversed of [false, true]) {
+      const raw = new Queue(db, `q${isReversed}`)
+      const takeRows = async (element: z.ZodType<{ key: string; quantity?: number }>) => {
+        const rows = z.array(element).transform((all) => (isReversed ? all.toReversed() : all))
+        const taken = await take(raw.json(z.object({ rows })))
+        await taken.giveBack()
+        return taken.value.rows
+      }
+      await raw.push(JSON.stringify(job))
+      const [before, after] = [await takeRows(row), await takeRows(row.extend({ quantity: z.number() }))]
+      assert.deepEqual(
+        after.map(({ quantity }) => quantity),
+        isReversed ? [3, 2] : [2, 3],
+      )
+      if (!isReversed) assert.partialDeepStrictEqual(after, before)
+    }
+  }))
