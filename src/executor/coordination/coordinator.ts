@@ -59,7 +59,9 @@ export class Coordinator {
     // A leader of an earlier format would deliver from a paused queue, and release no schedule's job.
     const needsFormat = name === 'queues/pause' || name === 'queues/schedule'
     const rejection = needsFormat ? this.#formats.rejection(FORMAT_QUEUE_CONTROL, request.shard) : undefined
-    if (name.startsWith('queues/') && !isQuery(name)) this.catalog.noteUse(request.key, () => layoutOf(request))
+    // A purge or retry that finds nothing must not make a queue of ordinary data.
+    if (needsFormat || name === 'queues/push' || name === 'queues/take')
+      this.catalog.noteUse(request.key, () => layoutOf(request))
     if (rejection !== undefined) command.fail(rejection)
     else if (!isQuery(name)) this.#instanceOf(request).submit(command, operation)
     else

@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto'
 import { test } from 'node:test'
 import { connect } from '../../../src/index.ts'
 import { Queue } from '../../../src/recipes/index.ts'
+import { poll } from '../../../tools/dev/cluster/poll.ts'
 import { startStore } from '../../support/cluster/running-store.ts'
 
 const secret = (name: string): string => `${name}-0123456789abcdef0123456789abcdef`
@@ -54,6 +55,9 @@ test('a token lists only the queues that it covers, and only a writer controls t
   assert.deepEqual(await Promise.all(['b/shop', 'b/page', 'b/outbox', 'b/one'].map(exists)), [false, false, true, true])
   assert.equal(await exists('b/restored'), true)
   assert.equal(await root.count(), keyCount)
+  await root.put('b/resumed/last', '0')
+  await new Queue(root, 'b/resumed').push('job')
+  await poll('the restored queue is listed', 30_000, async () => (await namesOf('tenant', {})).includes('b/resumed'))
 
   const writes = {
     pause: {},

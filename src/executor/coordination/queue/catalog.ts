@@ -5,7 +5,7 @@
  * Life cycle of an entry:
  * 1. The round that gives a queue its counter writes the entry first.
  * 2. A queue that came into being otherwise, as by a restore of its prefix or under an earlier release, gets its entry
- *    from the periodic check that its writes and takes start, or from `flotilla queue ls --discover`.
+ *    from the periodic check that a push, take, pause or schedule starts, or from `flotilla queue ls --discover`.
  * 3. A list deletes an old entry whose queue has no keys. It is conditional, so it cannot undo a later step 1. One store
  *    lists all queues every few minutes for that purpose.
  *
@@ -142,7 +142,7 @@ export class Catalog {
   }
 
   async #repair(draft: Draft, keys: QueueLayout): Promise<void> {
-    if (!(await this.#hasEntry(keys)) && (await isUnmistakable(draft, keys))) await this.enter(keys, 'absent')
+    if (!(await this.#hasEntry(keys)) && (await exists(draft, keys))) await this.enter(keys, 'absent')
   }
 
   async #hasEntry({ base }: QueueLayout): Promise<boolean> {

@@ -68,7 +68,7 @@ export function addQueue(parent: Command, registry: Registry): void {
     .command('ls')
     .description('list the queues with their counts')
     .option('--prefix <prefix>', 'only the queues whose name starts with this')
-    .option('--discover', 'first read all keys, to add the queues that no worker or command has used yet')
+    .option('--discover', 'first read all keys, to add the queues that no producer or worker has used yet')
     .addHelpText('after', examples('flotilla queue ls', 'flotilla queue ls --prefix tenant-7/'))
     .action(({ prefix = '', ...flags }: { prefix?: string; discover?: true }, command: Command) =>
       withSession(registry, command, async (session) => {
