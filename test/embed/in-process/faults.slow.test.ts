@@ -1,5 +1,4 @@
 /** Histories of an in-process cluster stay linearizable under message loss, duplication, delay and partitions. */
-import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
@@ -8,7 +7,7 @@ import { SeededRandom } from '../../../src/base/index.ts'
 import { type Cluster, createCluster } from '../../../src/embed/index.ts'
 import { systemClock } from '../../../src/system/adapters.ts'
 import { createMemoryHub, type MemoryHub } from '../../../src/transport/index.ts'
-import { delay } from '../../../tools/dev/cluster/poll.ts'
+import { delay, poll } from '../../../tools/dev/cluster/poll.ts'
 import { ClientTarget } from '../../support/client-target.ts'
 import { Workload } from '../../support/workload.ts'
 
@@ -41,7 +40,7 @@ test('linearizable when frames are lost, duplicated and delayed', async () => {
   await withFaults('lossy', {}, async (_cluster, hub, load) => {
     hub.faults = { lostPerMille: 20, repeatedPerMille: 20, delayMsMin: 0, delayMsMax: 4 }
     await load.succeed(600)
-    assert(load.counts.unknown > 0, 'the faults must cause at least one lost response')
+    await poll('the faults cause a lost response', 60_000, () => load.counts.unknown > 0)
   })
 })
 
