@@ -1,6 +1,6 @@
 /** Store identity (`store/`: one process and one directory per id) and cluster identity (`cluster/`). */
 
-export { ClusterMembership } from './cluster/cluster-membership.ts'
+export { ClusterMembership, newIdentity } from './cluster/cluster-membership.ts'
 export { ConflictObserver } from './cluster/conflict-observer.ts'
 export { brokerChecks, loneFounderConditions } from './cluster/founding.ts'
 export { LocalState, neighboursOnDisk } from './cluster/local-state.ts'

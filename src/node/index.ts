@@ -2,11 +2,12 @@
 
 export { describeApi } from '../features/index.ts'
 export { IdentityError } from '../protocol/index.ts'
+export { type BuildOptions, type BuiltDirectory, buildDirectory } from './build-directory.ts'
 export { runAll } from './closers.ts'
 export { NEW_CLUSTER_COMPRESSION } from './cluster-compression.ts'
 export { type DirectoryInventory, inspectDirectory } from './inspect-directory.ts'
 export { composeNode, type Node, openNode } from './node.ts'
-export type { NodeOptions, NodeSettings } from './node-options.ts'
+export { type NodeOptions, type NodeSettings, STANDALONE_STORE_ID } from './node-options.ts'
 export type { NodeStorage } from './node-storage.ts'
 export { brokerFailure } from './process-services.ts'
 export { requireSnapshotWorkers, requireWorkerSupport } from './snapshot-workers.ts'

@@ -9,6 +9,9 @@ import type { RaftSettings, StoreOptions } from '../store/index.ts'
 import type { Transport, TransportOptions } from '../transport/index.ts'
 import type { StorageOptions } from './node-storage.ts'
 
+/** The store of `openStore`, and of a directory that was restored for it. */
+export const STANDALONE_STORE_ID = 's1'
+
 export interface NodeOptions
   extends Pick<StorageOptions, 'id' | 'compression' | 'diskLimits' | 'memoryBytes' | 'clock' | 'random' | 'logger'> {
   /** The gateway's advertised `host:port`, or empty if there is no gateway. */

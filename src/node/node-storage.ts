@@ -10,6 +10,7 @@ import {
   type Compression,
   type DataEngine,
   DISK_LIMITS_DEFAULT,
+  type DirectoryOwner,
   DiskFiles,
   type DiskLimits,
   DiskProbe,
@@ -43,7 +44,7 @@ import {
 import { uniqueName } from '../system/index.ts'
 import { runAll } from './closers.ts'
 
-export interface StorageOptions {
+export interface StorageOptions extends Pick<DirectoryOwner, 'builderLock'> {
   /** The store id. */
   readonly id: string
   /** The cluster that owns the directory. Absent for embedded stores. */
@@ -132,7 +133,7 @@ function protectDirectories(dir: string, { logDir, logger, warn }: StorageOption
 }
 
 export async function openStorage(options: StorageOptions): Promise<NodeStorage> {
-  const { id, clusterId, random, logger } = options
+  const { id, clusterId, builderLock, random, logger } = options
   if (options.dir === undefined || options.engine === 'memory') {
     const { logBytes = logBytesFor() } = options
     return {
@@ -153,7 +154,7 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
     throw invalidArgument(
       `compression must not be snappy, because ${dir} uses the engine rocksdb, whose binding cannot compress`,
     )
-  const directory = await acquireDataDirectory(dir, { storeId: id, clusterId }, uniqueName)
+  const directory = await acquireDataDirectory(dir, { storeId: id, clusterId, builderLock }, uniqueName)
   const hasData = Object.values(ENGINE_DIRECTORIES).some((name) => existsSync(path.join(dir, name)))
   const isNew = !hasData && !existsSync(path.join(dir, LOG_DIRECTORY))
   const setting = options.compression ?? (isNew && engine === 'classic-level' ? options.initialCompression : undefined)

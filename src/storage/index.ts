@@ -25,6 +25,7 @@
 export { EAGER_KNOWN_RANGES, type KnownRangeLimits } from './cache/known-ranges.ts'
 export { defaultCacheBytes } from './cache/record-cache.ts'
 export { expiryRowsFrom, metadataRowsOf, readExpiryRowKey } from './data-keys.ts'
+export { BulkLoader } from './data-store/bulk-loader.ts'
 export { type DataEngine, type DataStoreOptions, openDataStore } from './data-store/open-data-store.ts'
 export {
   type BulkTransfer,
@@ -73,6 +74,7 @@ export { type FormatMark, MemoryFormatMark } from './directory/format-mark.ts'
 export { acquireLogDirectory, withLogGeneration } from './directory/log-directory.ts'
 export { type ProcessIdentity, parseProcessIdentity, processState, thisProcess } from './directory/process-identity.ts'
 export { FileRecord, type SmallRecord } from './directory/small-record.ts'
+export { UnfinishedDirectory } from './directory/unfinished-directory.ts'
 export {
   assessDisk,
   type CompactionSpace,

@@ -12,7 +12,7 @@ export { invalidChange, notLeader, notReady, wrongDirectoryMessage } from './rep
 export { dataRange, INITIAL_INDEX, initialRecord } from './replica/initial-state.ts'
 export { LoadMeter } from './replica/load-meter.ts'
 export { RAFT_SETTINGS_DEFAULT, type RaftSettings, type Replica } from './replica/replica.ts'
-export { decodeStateRecord, type StateRecord } from './replica/state-record.ts'
+export { decodeStateRecord, encodeDescriptor, encodeStateRecord, type StateRecord } from './replica/state-record.ts'
 export { readRecord } from './replica/stored-record.ts'
 export type { PlacementHandler, RequestContext } from './requests/request-context.ts'
 export { RouterPort, StandaloneRouterPort, storeFailed } from './requests/router-port.ts'

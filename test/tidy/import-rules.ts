@@ -60,6 +60,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
       'installation',
       'system',
       'base',
+      'chunks',
       'shard-map',
       'machine',
       'storage',

@@ -8,7 +8,7 @@
 
 import { UnusableBase } from './base.ts'
 import { type BackupFile, formatOfFile } from './manifest.ts'
-import { blocksAndGapsOf, blocksOf, keyOfLine, readRecordFile } from './record-file.ts'
+import { blocksAndGapsOf, blocksOf, keyOfLine, type ReadRecordFile, readRecordFile } from './record-file.ts'
 import type { Storage } from './storage/storage.ts'
 
 /** An ordinary record cannot have this suffix, because quotes in keys and values are escaped. */
@@ -61,7 +61,7 @@ export async function* mergedLines(
   backup: Storage,
   base: readonly BackupFile[],
   changes: readonly BackupFile[],
-  read = readRecordFile,
+  read: ReadRecordFile = readRecordFile,
 ): AsyncGenerator<string> {
   const olds = readableRecords(backup, base, read)
   let old = (await olds.next()).value
@@ -101,7 +101,7 @@ async function* intactLines(
 async function* readableRecords(
   backup: Storage,
   files: readonly BackupFile[],
-  read: typeof readRecordFile,
+  read: ReadRecordFile,
 ): AsyncGenerator<{ readonly key: Buffer; readonly line: string }, undefined> {
   for await (const line of linesAndGaps(backup, files, read))
     if (line !== undefined) yield { key: keyOfLine(line), line }
@@ -111,7 +111,7 @@ async function* readableRecords(
 async function* linesAndGaps(
   backup: Storage,
   files: readonly BackupFile[],
-  read: typeof readRecordFile,
+  read: ReadRecordFile,
 ): AsyncGenerator<string | undefined> {
   for (const file of files) {
     const { bytes } = await read(backup, file)

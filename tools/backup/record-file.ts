@@ -88,6 +88,8 @@ export interface ReadFile {
   readonly bytes: Buffer
 }
 
+export type ReadRecordFile = (folder: Storage, file: BackupFile) => Promise<ReadFile>
+
 /** Reports a missing, truncated or corrupt file in the result. Rejects with CliError on other I/O errors. */
 export async function readRecordFile(folder: Storage, file: StoredFile): Promise<ReadFile> {
   const place = folder.at(file.name).location

@@ -15,7 +15,7 @@ const TRANSFERS = ['restore', 'import', 'export', 'migrate', 'backup-diff', 'col
 export function withTarget(suggestion: string, flags: TargetFlags, env: Context['env']): string {
   return suggestion.replace(INVOCATION, (invocation, command: string) => {
     const unquoted = invocation.replace(/\\.|'[^']*'/g, '')
-    if (WITHOUT_ENDPOINT.test(command) || / (?:-e|--endpoint|--help)(?: |$)/.test(unquoted)) return invocation
+    if (WITHOUT_ENDPOINT.test(command) || / (?:-e|--endpoint|--help|--to-dir)(?: |$)/.test(unquoted)) return invocation
     const endpoint = flags.endpoint ?? (TRANSFERS.includes(command) ? env.FLOTILLA_ENDPOINT : undefined)
     const options = Object.entries({ '-e': endpoint, '--ca': flags.ca, '--cert': flags.cert, '--key': flags.key })
     const added = options.flatMap(([flag, value]) =>

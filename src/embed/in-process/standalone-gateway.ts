@@ -7,7 +7,7 @@ import { invalidArgument } from '../../client/index.ts'
 import { loadSettings, type StartedWith } from '../../config/index.ts'
 import { checkTracingOptions } from '../../diagnostics/index.ts'
 import { toMachineTable } from '../../executor/index.ts'
-import { type RunningStoreNode, startNode } from '../../node/index.ts'
+import { type RunningStoreNode, STANDALONE_STORE_ID, startNode } from '../../node/index.ts'
 import type { PlacementDefaults } from '../../placement/index.ts'
 import { systemClock } from '../../system/index.ts'
 import { createMemoryHub } from '../../transport/index.ts'
@@ -16,7 +16,7 @@ import { adminOf, hostedGatewayOf } from '../hosted-services.ts'
 import type { StoreSettings } from '../networked/settings.ts'
 import { CLUSTER_ID, closeOnFailure, inProcessSettings } from './embedded-node.ts'
 import type { StandaloneSettings, StoreWithGateway } from './options.ts'
-import { STORE_ID, standaloneBootstrap, standaloneClient } from './standalone-store.ts'
+import { standaloneBootstrap, standaloneClient } from './standalone-store.ts'
 import { untilReady } from './until-ready.ts'
 
 export async function openWithGateway(settings: StandaloneSettings): Promise<StoreWithGateway> {
@@ -26,7 +26,7 @@ export async function openWithGateway(settings: StandaloneSettings): Promise<Sto
   if (!loaded.ok) throw invalidArgument(loaded.errors.join('\n'))
   const machines = toMachineTable(settings.machines)
   const hub = createMemoryHub({ clock: systemClock })
-  const standalone = inProcessSettings(hub, STORE_ID, settings.dir, standaloneBootstrap(settings), settings)
+  const standalone = inProcessSettings(hub, STANDALONE_STORE_ID, settings.dir, standaloneBootstrap(settings), settings)
   const { config, sources } = withSplitThresholds(loaded, standalone.placement)
   const release = keepAlive()
   let running: RunningStoreNode | undefined
@@ -62,7 +62,7 @@ function toStoreSettings(settings: StandaloneSettings): StoreSettings {
   const { dir, engine, compression, cacheBytes, gateway, tracing } = settings
   return {
     cluster: { id: CLUSTER_ID, bootstrap: standaloneBootstrap(settings) },
-    store: { id: STORE_ID, dir },
+    store: { id: STANDALONE_STORE_ID, dir },
     transport: { embedded: false },
     storage: { engine, compression, cacheBytes },
     observability: { tracing: { otlp: tracing?.otlp, ratio: tracing?.ratio } },

@@ -1,7 +1,7 @@
 /** Runs the store of `openStore`: a cluster of one store, without a broker. */
 import type { Tracer } from '../../base/index.ts'
 import { type CallObserver, type Client, RouterClient } from '../../client/index.ts'
-import { type Node, type NodeOptions, runAll } from '../../node/index.ts'
+import { type Node, type NodeOptions, runAll, STANDALONE_STORE_ID } from '../../node/index.ts'
 import { storeFailed } from '../../store/index.ts'
 import { newClientWorld, systemClock } from '../../system/index.ts'
 import { createMemoryHub } from '../../transport/index.ts'
@@ -10,18 +10,16 @@ import { openEmbedded, openTracer } from './embedded-node.ts'
 import type { StandaloneSettings } from './options.ts'
 import { untilReady } from './until-ready.ts'
 
-export const STORE_ID = 's1'
-
 export function standaloneBootstrap({ shards }: StandaloneSettings): NodeOptions['bootstrap'] {
-  return { stores: [STORE_ID], replicas: 1, shards }
+  return { stores: [STANDALONE_STORE_ID], replicas: 1, shards }
 }
 
 export async function openStandalone(settings: StandaloneSettings): Promise<Client> {
   const hub = createMemoryHub({ clock: systemClock })
-  const traces = await openTracer(STORE_ID, settings)
+  const traces = await openTracer(STANDALONE_STORE_ID, settings)
   let node: Node | undefined
   try {
-    node = await openEmbedded(hub, STORE_ID, settings.dir, standaloneBootstrap(settings), settings, traces)
+    node = await openEmbedded(hub, STANDALONE_STORE_ID, settings.dir, standaloneBootstrap(settings), settings, traces)
     await untilReady([node])
   } catch (error) {
     // Closing a node also closes its tracer.

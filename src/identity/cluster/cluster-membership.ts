@@ -166,14 +166,9 @@ export class ClusterMembership {
     return this.peers.running.some((beacon) => beacon.isOutnumbered && isOf(beacon))
   }
 
-  /**
-   * Returns the identity to propose if the placement group has none. An upgraded cluster derives it from its stores, so
-   * that it gets the same one again if an unsafe recovery loses the command.
-   */
-  identityToPropose({ stores }: ShardMap): string {
-    const seed = stores.map(({ incarnation }) => incarnation).join('')
-    const word = (salt: string): number => (seed === '' ? this.#options.random.below(2 ** 31) : fnv1a(salt + seed))
-    return this.identity || ['high', 'low'].map((salt) => word(salt).toString(16).padStart(8, '0')).join('')
+  /** Returns the identity to propose if the placement group has none. */
+  identityToPropose(map: ShardMap): string {
+    return this.identity || newIdentity(map, this.#options.random)
   }
 
   /** Commits this store to a bootstrap. Rejects if that cannot be made durable. */
@@ -309,4 +304,14 @@ export class ClusterMembership {
     if (topic === BEACON_TOPICS.stores) this.#broadcastMs = this.#options.clock.nowMs()
     this.#transport?.announce(topic, encodeBeacon({ replyTo, beacon: this.self }))
   }
+}
+
+/**
+ * A new cluster gets a random identity. An upgraded one derives it from its stores, so that it gets the same one again if
+ * an unsafe recovery loses the command.
+ */
+export function newIdentity({ stores }: ShardMap, random: Random): string {
+  const seed = stores.map(({ incarnation }) => incarnation).join('')
+  const word = (salt: string): number => (seed === '' ? random.below(2 ** 31) : fnv1a(salt + seed))
+  return ['high', 'low'].map((salt) => word(salt).toString(16).padStart(8, '0')).join('')
 }

@@ -88,6 +88,8 @@ export interface DataStoreOptions {
   readonly onFatal: (error: DataStoreError) => void
 }
 
+export type EngineOptions = Pick<DataStoreOptions, 'engine' | 'clock' | 'logger' | 'startupCheckBytes' | 'ownership'>
+
 const CACHE_BYTES_DEFAULT = 16 * 1024 * 1024
 const STARTUP_CHECK_BYTES_DEFAULT = 64 * 1024 * 1024
 /** A dozen tables of 64 MiB. This also covers merging level 0 with the base level. */
@@ -126,10 +128,7 @@ interface EngineLocation {
  */
 export async function openDataStore(options: DataStoreOptions): Promise<DataStore> {
   const { clock } = options
-  const pause: Pause = () =>
-    new Promise((resolve) => {
-      clock.soon(resolve)
-    })
+  const pause = pauseOn(clock)
   const location = locationOf(options)
   if (options.hasLog === true && location.corruption.lostEngine === undefined && (await location.isEmpty()))
     location.corruption.loseEngine('the files of the data engine are gone')
@@ -161,6 +160,20 @@ export async function openDataStore(options: DataStoreOptions): Promise<DataStor
     pause,
     onFatal: options.onFatal,
   })
+}
+
+/** Opens the engine of a directory that has no log yet, without a data store. Rejects like `openDataStore`. */
+export async function openChecksummedEngine(options: EngineOptions): Promise<KvStore> {
+  const { kv } = await openEngine(locationOf(options), true, pauseOn(options.clock))
+  kv.ownership = options.ownership
+  return kv
+}
+
+function pauseOn(clock: Clock): Pause {
+  return () =>
+    new Promise((resolve) => {
+      clock.soon(resolve)
+    })
 }
 
 function overlayLimit({ engine, overlayBytes }: DataStoreOptions): number {
@@ -196,7 +209,7 @@ async function openEngine(location: EngineLocation, neverHadLog: boolean, pause:
   throw new Error('unreachable: the last attempt returns or throws')
 }
 
-function locationOf(options: DataStoreOptions): EngineLocation {
+function locationOf(options: EngineOptions): EngineLocation {
   const { engine, clock, startupCheckBytes = STARTUP_CHECK_BYTES_DEFAULT } = options
   switch (engine.kind) {
     case 'classic-level':
@@ -246,10 +259,7 @@ function locationOf(options: DataStoreOptions): EngineLocation {
   }
 }
 
-function levelLocation(
-  engine: Extract<DataEngine, { kind: 'classic-level' }>,
-  options: DataStoreOptions,
-): EngineLocation {
+function levelLocation(engine: Extract<DataEngine, { kind: 'classic-level' }>, options: EngineOptions): EngineLocation {
   const { tableBytes = tableBytesFor(), writeBufferBytes = 2 * tableBytes } = engine
   // The check must cover the four tables of level 0, which the engine may compact as soon as it opens.
   const { clock, startupCheckBytes = Math.max(STARTUP_CHECK_BYTES_DEFAULT, 4 * writeBufferBytes) } = options

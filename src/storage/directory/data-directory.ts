@@ -18,6 +18,7 @@ import type { LockFile } from './lock-file.ts'
  * release it after closing both.
  *
  *   flotilla.json       { format, storeId, incarnation, cluster?, clusterFormat? }
+ *   unfinished-restore  exists only until a restore has completed the directory (see `UnfinishedDirectory`)
  *
  * `format` is the newest format that the directory may contain (see `FormatMark`). `cluster` is written when the store
  * first joins a cluster, and must match at every later start.
@@ -42,7 +43,11 @@ export interface DirectoryOwner {
   readonly storeId: string
   /** Undefined for an embedded store, which may open a directory of any cluster. */
   readonly clusterId?: string | undefined
+  /** The lock of an `UnfinishedDirectory`, which admits its builder. The builder also releases it. */
+  readonly builderLock?: DirectoryLock | undefined
 }
+
+type HeldLock = Pick<DirectoryLock, 'file' | 'release'>
 
 interface Identity {
   readonly format: number
@@ -55,6 +60,7 @@ interface Identity {
 /** No cluster format has this number. */
 export const FORMAT_COMPRESSED_DIRECTORY = 11
 const IDENTITY_FILE = 'flotilla.json'
+export const UNFINISHED_FILE = 'unfinished-restore'
 /** The errors of syncing a directory that is unreadable or on a read-only file system. */
 const UNSYNCABLE_CODES = new Set(['EACCES', 'EPERM', 'EROFS', 'EINVAL'])
 /** With the smaller of these free, a start has room for any compaction, and need not read the MANIFEST for that. */
@@ -63,7 +69,7 @@ const AMPLE_SPACE = { bytes: 4 * 1024 ** 3, diskShare: 0.5 }
 /**
  * Locks the data directory for `owner`, creating it with `newIncarnation()` if necessary. On a nearly full disk, it makes
  * room for the start (see `startup-room.ts`). Throws `LogStoreError` with STORE_LOCKED, STORE_MISMATCH (another store or
- * cluster, or an unreadable identity), UNSUPPORTED_VERSION, IO_ERROR or DISK_FULL.
+ * cluster, an unreadable identity or an unfinished restore), UNSUPPORTED_VERSION, IO_ERROR or DISK_FULL.
  */
 export async function acquireDataDirectory(
   directory: string,
@@ -75,9 +81,12 @@ export async function acquireDataDirectory(
   try {
     createDirectory(root)
     // Reject another store's directory before modifying it.
+    rejectUnfinished(root, owner)
     checkIdentity(root, owner, readIdentity(root))
-    const lock = await takeLock(root)
+    const { builderLock } = owner
+    const lock = builderLock === undefined ? await takeLock(root) : { file: builderLock.file, release: async () => {} }
     try {
+      rejectUnfinished(root, owner)
       await makeRoomIfShort(root)
       const { identity, created } = ensureIdentity(root, owner, newIncarnation)
       return new HeldDirectory(root, owner, identity, created, lock)
@@ -86,16 +95,23 @@ export async function acquireDataDirectory(
       throw error
     }
   } catch (error) {
-    if (error instanceof LogStoreError) throw error
     throw asDirectoryError(root, error)
   }
+}
+
+function rejectUnfinished(root: string, { builderLock }: DirectoryOwner): void {
+  if (builderLock !== undefined || !fs.existsSync(path.join(root, UNFINISHED_FILE))) return
+  throw new LogStoreError(
+    'STORE_MISMATCH',
+    `${root} holds an unfinished restore: wait for flotilla restore to end, or repeat it if it was interrupted`,
+  )
 }
 
 async function takeLock(root: string): Promise<DirectoryLock> {
   try {
     return await DirectoryLock.take(root)
   } catch (error) {
-    const failure = error instanceof LogStoreError ? error : asDirectoryError(root, error)
+    const failure = asDirectoryError(root, error)
     if (!(failure instanceof LogStoreError) || failure.code !== 'DISK_FULL') throw error
     await deleteInformationLogs(path.join(root, ENGINE_DIRECTORIES['classic-level']))
     return await DirectoryLock.take(root)
@@ -117,13 +133,13 @@ class HeldDirectory implements DataDirectory {
   readonly storeId: string
   readonly incarnation: string
   readonly created: boolean
-  readonly #lock: DirectoryLock
+  readonly #lock: HeldLock
   readonly #writes = new SerialQueue()
   #identity: Identity
   readonly #clusterId: string | undefined
   #released: Promise<void> | undefined
 
-  constructor(root: string, { clusterId }: DirectoryOwner, identity: Identity, created: boolean, lock: DirectoryLock) {
+  constructor(root: string, { clusterId }: DirectoryOwner, identity: Identity, created: boolean, lock: HeldLock) {
     this.path = root
     this.#identity = identity
     this.#clusterId = clusterId
@@ -187,7 +203,7 @@ class HeldDirectory implements DataDirectory {
  * Syncs the directory's own entry before its first use, even if an operator or an interrupted start created it. A parent
  * that cannot be synced is skipped, as in PostgreSQL.
  */
-function createDirectory(root: string): void {
+export function createDirectory(root: string): void {
   const first = makeDirectory(root) ?? root
   if (fs.existsSync(path.join(root, IDENTITY_FILE))) return
   for (let created = root; ; created = path.dirname(created)) {
@@ -268,7 +284,8 @@ function isFormat(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= FORMAT_FIRST
 }
 
-function asDirectoryError(root: string, error: unknown): unknown {
+export function asDirectoryError(root: string, error: unknown): unknown {
+  if (error instanceof LogStoreError) return error
   if (error instanceof DataStoreError) {
     return new LogStoreError(error.code === 'DISK_FULL' ? 'DISK_FULL' : 'IO_ERROR', error.message, { cause: error })
   }

@@ -10,9 +10,16 @@ import type { Source } from '../catalog.ts'
 import { FILE_BYTES } from '../file-series.ts'
 import { type Change, changesIn, combine } from '../log/changes.ts'
 import type { Log } from '../log/log.ts'
-import { type BackupFile, keysOf } from '../manifest.ts'
+import type { BackupFile } from '../manifest.ts'
 import { CorruptBackup } from '../metadata-file.ts'
-import { countReadable, readIntactFile, readRecordFile, type StoredFile } from '../record-file.ts'
+import {
+  countReadable,
+  type ReadFile,
+  type ReadRecordFile,
+  readIntactFile,
+  readRecordFile,
+  type StoredFile,
+} from '../record-file.ts'
 import { readAhead } from '../storage/read-ahead.ts'
 import { recordsIn } from './compare.ts'
 import { chunksOf, extentOf, type Partition, partitionsOf } from './partitions.ts'
@@ -90,13 +97,13 @@ export async function readContents(
   const { source, selection, isSalvage } = options
   const files = selection.filesOf(source.manifest.files)
   const changes = source.manifest.changes && selection.filesOf(source.manifest.changes)
-  const needed = [...files, ...(changes ?? [])]
-  const readable = await checkFiles(context, options, needed)
+  const checker = new FileChecker(options)
+  const readable = await checkFiles(context, checker, [...files, ...(changes ?? [])])
   const partitions = await selectedPartitions(source, selection, sorted, isSalvage ? readRecordFile : readIntactFile)
-  const isWholeBackup = selection.isEverything && source.replay === undefined
-  const counts = isWholeBackup && changes === undefined ? readable : await countRecords(context, partitions)
+  const isUnchanged = selection.isEverything && source.replay === undefined && changes === undefined
+  const counts = isUnchanged ? readable : await countRecords(context, partitions)
   const keys = sum(counts)
-  const lost = isWholeBackup ? source.manifest.keys - keys : keysOf(needed) - sum(readable)
+  const lost = checker.lostOf(keys)
   const splitKeys = splitKeysOf(files).flatMap((key) => (selection.has(key) ? selection.rename(key) : []))
   return { partitions, counts, keys, lost, splitKeys, statusKeys: await statusKeysOf(options, sorted) }
 }
@@ -106,7 +113,7 @@ export async function selectedPartitions(
   { backup, manifest, replay: point }: Source,
   selection: Selection,
   sorted: SortedChanges,
-  read: typeof readRecordFile,
+  read: ReadRecordFile,
 ): Promise<Partition[]> {
   const changes = manifest.changes && selection.filesOf(manifest.changes)
   const stored = partitionsOf(backup, selection.filesOf(manifest.files), changes, read)
@@ -147,23 +154,45 @@ export async function addSegments(
     for await (const changes of changesIn(bytes)) await sorted.add(changes.filter(({ key }) => selection.has(key)))
 }
 
-/** Returns the number of readable records in each file. Unless salvaging, rejects with CliError at a corrupt one. */
-async function checkFiles(
-  context: Context,
-  { source, isSalvage, command }: ContentOptions,
-  files: readonly BackupFile[],
-): Promise<number[]> {
+/** Verifies the files of a backup as they are read, and counts the records that corruption has destroyed. */
+export class FileChecker {
+  readonly #options: ContentOptions
+  /** The number of unreadable records, by file name. */
+  readonly #lost = new Map<string, number>()
+
+  constructor(options: ContentOptions) {
+    this.#options = options
+  }
+
+  /** Unless salvaging, rejects with CliError if the file is corrupt. */
+  async read(file: BackupFile): Promise<ReadFile & { readonly readable: number }> {
+    const { source, isSalvage, command } = this.#options
+    const { damage, bytes } = await readRecordFile(source.backup, file)
+    const readable = damage === undefined ? file.keys : await countReadable(file, bytes)
+    if (damage !== undefined && !isSalvage) {
+      const message = `${damage}; ${readable} of its ${file.keys} keys can still be read; nothing was restored`
+      throw new CorruptBackup(message, [`${command} --salvage    restore the readable records`])
+    }
+    this.#lost.set(file.name, file.keys - readable)
+    return { damage, bytes, readable }
+  }
+
+  /** Returns `Contents.lost`, once all needed files have been read, and have yielded this many selected keys. */
+  lostOf(keys: number): number {
+    const { source, selection } = this.#options
+    const isWholeBackup = selection.isEverything && source.replay === undefined
+    return isWholeBackup ? source.manifest.keys - keys : sum([...this.#lost.values()])
+  }
+}
+
+/** Returns the number of readable records in each file. */
+async function checkFiles(context: Context, checker: FileChecker, files: readonly BackupFile[]): Promise<number[]> {
   const counts: number[] = []
   const progress = new ProgressLine(context, 'checked')
   let bytes = 0
   try {
     for (const file of files) {
-      const { damage, bytes: content } = await readRecordFile(source.backup, file)
-      const readable = damage === undefined ? file.keys : await countReadable(file, content)
-      if (damage !== undefined && !isSalvage) {
-        const message = `${damage}; ${readable} of its ${file.keys} keys can still be read; nothing was restored`
-        throw new CorruptBackup(message, [`${command} --salvage    restore the readable records`])
-      }
+      const { readable, bytes: content } = await checker.read(file)
       counts.push(readable)
       bytes += content.length
       await progress.show({ keys: sum(counts), bytes, fraction: counts.length / files.length })

@@ -7,7 +7,7 @@
  */
 import type { Key } from '../../../shard-map/index.ts'
 import { DEFINITION, type Index, RECORDS } from '../../../src/recipes/collection/index.ts'
-import { keyOf, type Session } from '../../cli/index.ts'
+import { type Context, keyOf, type Session } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
 import { putsOfRecords } from '../../transfer/bulk/ingest.ts'
 import { CollectionFinder, enclosingNames } from '../../transfer/collections/finder.ts'
@@ -22,19 +22,23 @@ import { Selection } from './selection.ts'
 import { SortedChanges } from './sorted-changes.ts'
 import type { Plan } from './write-records.ts'
 
+type Outline = Pick<Plan, 'source' | 'selection' | 'mode' | 'partitions' | 'keys' | 'lost'>
+
 /**
  * Call it before the first write, and again with `isPartial` if the result differs from the backup. Unless every collection
- * is certain to be consistent, it reads the backup once. For `--replace`, it also scans the keys of the target.
+ * is certain to be consistent, it reads the backup once. For `--replace`, it also scans the keys of the target. A new
+ * directory has no `session`.
  */
 export async function inconsistentCollections(
-  session: Session,
-  plan: Plan,
+  context: Context,
+  session: Session | undefined,
+  plan: Outline,
   isPartial = plan.lost > 0,
 ): Promise<{ readonly toRebuild: Key[]; readonly changes: IndexChange[] }> {
   const { selection, partitions, mode } = plan
   const enclosing = enclosingNames(selection.into)
   const isMerge = mode === 'overwrite' || mode === 'if-absent'
-  const replaced = new Set(mode === 'replace' ? await definedIn(session, selection) : [])
+  const replaced = new Set(mode === 'replace' && session !== undefined ? await definedIn(session, selection) : [])
   const toRebuild: Key[] = []
   const changes: IndexChange[] = []
   if (!isMerge && !isPartial && enclosing.length === 0 && replaced.size === 0) return { toRebuild, changes }
@@ -43,7 +47,7 @@ export async function inconsistentCollections(
   const touched = await finder.find([], mode === 'replace' ? [...enclosing, ...replaced] : [])
   const restored = new Map<Key, readonly Index[] | undefined>()
   const withRecords = new Set<Key>()
-  const progress = new ProgressLine(session.context, 'inspected')
+  const progress = new ProgressLine(context, 'inspected')
   let keys = 0
   let bytes = 0
   try {
@@ -80,7 +84,7 @@ async function definedIn(session: Session, { target }: Selection): Promise<Key[]
 }
 
 /** Looks in the backup, outside the prefix, for the definition of records that would be restored without one. */
-async function omittedDefinition({ source, selection }: Plan, name: Key): Promise<IndexChange[]> {
+async function omittedDefinition({ source, selection }: Outline, name: Key): Promise<IndexChange[]> {
   const part = selection.into.slice(name.length)
   if (!selection.prefix.endsWith(part)) return []
   const original = selection.prefix.slice(0, -part.length)

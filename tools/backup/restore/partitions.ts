@@ -6,7 +6,7 @@ import type { EntryDocument } from '../../../src/gateway/documents/index.ts'
 import { keyOf } from '../../cli/index.ts'
 import { mergedLines } from '../changes.ts'
 import { type BackupFile, formatOfFile } from '../manifest.ts'
-import { blocksOf, type readRecordFile } from '../record-file.ts'
+import { blocksOf, type ReadRecordFile } from '../record-file.ts'
 import type { Storage } from '../storage/storage.ts'
 
 /** Yields packed records in key order. Every call yields the same chunks. */
@@ -17,7 +17,7 @@ export function partitionsOf(
   backup: Storage,
   files: readonly BackupFile[],
   changes: readonly BackupFile[] | undefined,
-  read: typeof readRecordFile,
+  read: ReadRecordFile,
 ): Partition[] {
   if (changes !== undefined) return [() => packLines(mergedLines(backup, files, changes, read))]
   return files.map(

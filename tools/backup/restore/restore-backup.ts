@@ -138,7 +138,7 @@ export async function restoreBackup(session: Session, options: RestoreOptions): 
     }
     if (keys === 0 || (source.replay === undefined && isEmptyBackup(source.manifest))) await options.warnEmpty()
     const { inconsistentCollections } = await import('./inconsistent-collections.ts')
-    const { toRebuild, changes } = await inconsistentCollections(session, plan)
+    const { toRebuild, changes } = await inconsistentCollections(session.context, session, plan)
     const rebuilds = await warnAboutCollections(session, 'restore', toRebuild)
     const changedIndexes = await warnAboutIndexes(session, 'restore', changes)
     const summary = (counts: Counts): Restored => ({
@@ -158,7 +158,7 @@ export async function restoreBackup(session: Session, options: RestoreOptions): 
     await report({ phase: 'finished', keys: result.created ?? result.keys, deleted: result.deleted ?? 0 })
     if (!result.different) return result
     // Another writer has changed keys during the restore.
-    const afterwards = await inconsistentCollections(session, plan, true)
+    const afterwards = await inconsistentCollections(session.context, session, plan, true)
     const disturbed = await warnAboutCollections(session, 'restore', afterwards.toRebuild)
     return { ...result, ...(disturbed.length > 0 && { inconsistentCollections: disturbed }) }
   } finally {

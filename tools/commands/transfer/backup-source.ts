@@ -8,6 +8,7 @@ import {
   argumentBytes,
   CliError,
   EXIT,
+  type ExitCode,
   printable,
   type Session,
   shellWord,
@@ -25,6 +26,7 @@ export interface SourceFlags {
   readonly at?: string
   readonly prefix?: string
   readonly into?: string
+  readonly toDir?: string
 }
 
 export function selectionOf({ prefix, into }: SourceFlags, isBase64 = false): Selection {
@@ -38,6 +40,9 @@ export function selectionOf({ prefix, into }: SourceFlags, isBase64 = false): Se
   if (into !== undefined) throw new UsageError('--into requires --prefix')
   return new Selection()
 }
+
+/** The target of `--to-dir`, which is related to no backup. */
+const NEW_CLUSTER: Cluster = { ids: [], name: '' }
 
 export interface Choice {
   readonly source: Source
@@ -54,16 +59,18 @@ export interface Choice {
 export async function chooseFor(
   session: Session,
   whole: Catalog,
-  { fromCluster }: SourceFlags,
+  { fromCluster, toDir }: SourceFlags,
   atMs: number | undefined,
   resumedMs?: number,
 ): Promise<Choice> {
   const say = (text: string) => write(session.context.stderr, `${printable(text)}\n`)
-  const target = await withRetries(session, (untilMs) => identifyCluster(session, untilMs))
+  const target =
+    toDir === undefined ? await withRetries(session, (untilMs) => identifyCluster(session, untilMs)) : NEW_CLUSTER
   const origins = await Origins.read(whole, target)
   const pinned = resumedMs === undefined ? undefined : await chooseSource(whole, resumedMs)
   const resumed = pinned !== undefined && Date.parse(pinned.takenAt) === resumedMs ? pinned : undefined
   const origin = resumed === undefined ? chooseOrigin(origins, whole, fromCluster) : origins.of(provenanceOf(resumed))
+  if (target === NEW_CLUSTER && fromCluster === undefined && origin !== undefined) requireOneName(origin, whole)
   const catalog = origin === undefined ? whole : origins.narrow(origin, fromCluster ?? target.name)
   const others = origins.all.filter((each) => each !== origin)
   const copies = whole.finished
@@ -113,11 +120,25 @@ function chooseOrigin(origins: Origins, { repository }: Catalog, wanted: string 
   const problem = isMissing
     ? `has no backup of cluster ${wanted}${listed === '' ? '' : `, only of ${listed}`}`
     : `has backups of several ${wanted === undefined ? 'other clusters' : 'clusters of that name'}: ${listed}`
-  throw new CliError(
-    isMissing ? EXIT.notFound : EXIT.precondition,
-    isMissing ? 'INVALID_ARGUMENT' : 'PRECONDITION_FAILED',
-    printable(`${repository.location} ${problem}`),
-    [`flotilla backup-list ${shellWord(repository.location)}`],
+  throw undecided(repository, isMissing ? EXIT.notFound : EXIT.precondition, problem)
+}
+
+/** Only the target's name tells the backups of a cluster from those of its copy, which has the same ids. */
+function requireOneName({ names }: Origin, { repository }: Catalog): void {
+  if (names.some((name) => names.every((each) => matchesName(each, name))) || names.length === 0) return
+  throw undecided(
+    repository,
+    EXIT.precondition,
+    `has backups of a cluster that was renamed or copied: ${names.join(', ')}`,
+  )
+}
+
+function undecided({ location }: Catalog['repository'], exitCode: ExitCode, problem: string): CliError {
+  return new CliError(
+    exitCode,
+    exitCode === EXIT.notFound ? 'INVALID_ARGUMENT' : 'PRECONDITION_FAILED',
+    printable(`${location} ${problem}`),
+    [`flotilla backup-list ${shellWord(location)}`],
     'choose one with --from-cluster and its name or id',
   )
 }

@@ -1,5 +1,9 @@
-/** `flotilla restore DIR`: restores a backup or restore point, or one prefix of it, into a cluster of any size. */
+/**
+ * `flotilla restore DIR`: restores a backup or restore point, or one prefix of it, into a cluster of any size or into a
+ * new data directory.
+ */
 
+import path from 'node:path'
 import { type Command, Option } from 'commander'
 import { latin1ToBytes, utf8Decode } from '../../../src/base/index.ts'
 import { readCatalog, type Source } from '../../backup/catalog.ts'
@@ -10,6 +14,7 @@ import type { Effect } from '../../backup/restore/preview.ts'
 import { type Restored, restoreBackup } from '../../backup/restore/restore-backup.ts'
 import { checkpointsOf, latestProgress } from '../../backup/restore/restore-checkpoint.ts'
 import { isAge, restoreTimeOf } from '../../backup/restore/restore-time.ts'
+import type { DirectoryOptions } from '../../backup/restore/restore-to-directory.ts'
 import type { Selection } from '../../backup/restore/selection.ts'
 import type { RestoreMode } from '../../backup/restore/write-records.ts'
 import { openStorage } from '../../backup/storage/open-storage.ts'
@@ -20,6 +25,8 @@ import {
   confirmOnTerminal,
   displayKey,
   EXIT,
+  printable,
+  rejectShellPath,
   type Session,
   shellWord,
   UsageError,
@@ -39,14 +46,23 @@ interface RestoreFlags extends SourceFlags {
   readonly resume?: true
   readonly salvage?: true
   readonly yes?: true
+  readonly engine?: DirectoryOptions['engine']
 }
 
-type Result = Restored & { readonly backup: string; readonly takenAt: string; readonly dryRun?: true }
+interface Result extends Restored {
+  readonly backup: string
+  readonly takenAt: string
+  readonly dryRun?: true
+  readonly dir?: string
+}
+
+/** A new directory has no keys to keep or compare, is written in key order, and starts over after an interruption. */
+const CLUSTER_OPTIONS = ['ifAbsent', 'overwrite', 'replace', 'dryRun', 'resume', 'concurrency']
 
 export function addRestore(parent: Command, registry: Registry): void {
   parent
     .command('restore')
-    .description('restore a backup or restore point into a cluster')
+    .description('restore a backup or restore point into a cluster or a new data directory')
     .argument(
       '<dir>',
       'a backup, or a directory or s3:// URL with backups (restores the newest, preferring those of this cluster)',
@@ -66,13 +82,26 @@ export function addRestore(parent: Command, registry: Registry): void {
     .option('--resume', 'resume an interrupted restore')
     .option('--salvage', 'restore the readable parts of a corrupt backup')
     .option('--concurrency <n>', 'files restored in parallel', CONCURRENCY_DEFAULT)
+    .addOption(
+      new Option(
+        '--to-dir <dir>',
+        'write the data directory of a new one-store cluster, without a running cluster',
+      ).conflicts(CLUSTER_OPTIONS),
+    )
+    .addOption(
+      new Option('--engine <name>', 'with --to-dir: the storage engine; by default classic-level').choices([
+        'classic-level',
+        'rocksdb',
+      ]),
+    )
     .addHelpText(
       'after',
       `${examples(
         'flotilla restore /var/backups/flotilla',
         'flotilla restore s3://bucket/prod --at 15m --prefix t/acme/ --if-absent',
         'flotilla restore s3://bucket/prod --prefix t/acme/ --into recovered/acme/',
-      )}\n\nThe backup is verified before the first write, and compared with the cluster afterwards. Queue jobs are written last. Unless you use --if-absent, stop other writers of the restored keys.`,
+        'flotilla restore s3://bucket/prod --to-dir data/s1',
+      )}\n\nA restore into a cluster verifies the backup before the first write, and compares the cluster with it afterwards. Queue jobs are written last. Unless you use --if-absent, stop other writers of the restored keys.`,
     )
     .action((location: string, _flags: unknown, command: Command) =>
       withSession(registry, command, (session) => restore(session, location, command.optsWithGlobals<RestoreFlags>())),
@@ -83,6 +112,10 @@ async function restore(session: Session, location: string, flags: RestoreFlags):
   const { context } = session
   const concurrency = parseConcurrency(flags.concurrency)
   if (flags.replace === true && flags.prefix === undefined) throw new UsageError('--replace requires --prefix')
+  if (flags.engine !== undefined && flags.toDir === undefined) throw new UsageError('--engine requires --to-dir')
+  // An unset shell variable must not select the working directory.
+  if (flags.toDir === '') throw new UsageError('--to-dir must not be empty')
+  if (flags.toDir !== undefined) rejectShellPath('--to-dir', flags.toDir)
   const selection = selectionOf(flags)
   const atMs = flags.at === undefined ? undefined : restoreTimeOf(flags.at, context.clock.wallMs())
   const whole = await readCatalog(await openStorage(location, context))
@@ -96,17 +129,22 @@ async function restore(session: Session, location: string, flags: RestoreFlags):
     await write(context.stderr, `using the restore point ${source.takenAt}\n`)
   if (flags.fromCluster === undefined && predecessorHint !== undefined)
     await write(context.stderr, `warning: ${predecessorHint}\n`)
-  const restored = await restoreBackup(session, {
+  const contents = {
     source,
     selection,
+    command: commandOf(source, flags),
+    isSalvage: flags.salvage === true,
+    warnEmpty: () => warnEmpty(context, choice, selection),
+  }
+  if (flags.toDir !== undefined)
+    return await restoreOffline(session, { ...contents, dir: path.resolve(flags.toDir), engine: flags.engine })
+  const restored = await restoreBackup(session, {
+    ...contents,
     concurrency,
     mode: modeOf(flags),
-    command: commandOf(source, flags),
     superseded: [true, false].flatMap(checkpoints),
     isResumed: flags.resume === true,
-    isSalvage: flags.salvage === true,
     isDryRun: flags.dryRun === true,
-    warnEmpty: () => warnEmpty(context, choice, selection),
     confirm: (effect) =>
       confirmOnTerminal(
         context,
@@ -126,6 +164,24 @@ async function restore(session: Session, location: string, flags: RestoreFlags):
   throw new CliError(EXIT.failed, 'PRECONDITION_FAILED', message, ['flotilla watch'])
 }
 
+async function restoreOffline(session: Session, options: DirectoryOptions): Promise<void> {
+  const { source, dir } = options
+  const { restoreToDirectory } = await import('../../backup/restore/restore-to-directory.ts')
+  const restored = await restoreToDirectory(session.context, options)
+  await report(session, {
+    backup: source.location,
+    takenAt: source.takenAt,
+    ...restored,
+    different: 0,
+    expired: 0,
+    dir,
+  })
+  await write(
+    session.context.stderr,
+    `warning: the directory has one copy of the data until its cluster has grown, and no tokens or settings; open it with openStore, or start it with store.id ${restored.store} and cluster.join: true\n`,
+  )
+}
+
 function modeOf({ ifAbsent, replace, overwrite }: RestoreFlags): RestoreMode {
   if (ifAbsent === true) return 'if-absent'
   if (replace === true) return 'replace'
@@ -142,6 +198,8 @@ function commandOf({ location, takenAt, replay }: Source, flags: RestoreFlags): 
     ...(flags.prefix === undefined ? [] : ['--prefix', flags.prefix]),
     ...(flags.into === undefined ? [] : ['--into', flags.into]),
     ...(mode === 'empty' ? [] : [`--${mode}`]),
+    ...(flags.toDir === undefined ? [] : ['--to-dir', flags.toDir]),
+    ...(flags.engine === undefined ? [] : ['--engine', flags.engine]),
     ...(flags.salvage === true ? ['--salvage'] : []),
     ...(flags.dryRun === true ? ['--dry-run'] : []),
   ]
@@ -165,10 +223,11 @@ function report(session: Session, whole: Result): Promise<void> {
     whole
   // New columns go last, so that the others keep their positions in CSV.
   const result = { ...earlier, ...(equal !== undefined && { changed, equal, newer }), expired } as Result
-  const { keys, lost, takenAt, dryRun } = result
+  const { keys, lost, takenAt, dryRun, dir } = result
+  const target = dir === undefined ? '' : ` into ${printable(dir)}`
   const losses = lost === 0 ? '' : `; ${lost} were corrupt and could not be restored`
   const expiries = expired === 0 ? '' : `; ${expired} expired during the restore`
-  const sentence = `${dryRun ? 'would restore' : 'restored'} ${keys} keys as of ${takenAt}${describe(result)}${losses}${expiries}`
+  const sentence = `${dryRun ? 'would restore' : 'restored'} ${keys} keys as of ${takenAt}${target}${describe(result)}${losses}${expiries}`
   const columns = Object.entries(result).map(([name, value]): Column<Result> => ({ name, value: () => value }))
   const listed = keptDifferentKeys?.map((key) => {
     const text = utf8Decode(latin1ToBytes(key))

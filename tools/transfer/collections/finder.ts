@@ -30,11 +30,12 @@ export interface TouchedCollection {
 }
 
 export class CollectionFinder {
-  readonly #session: Session
+  readonly #session: Session | undefined
   readonly #found = new Set<Key>()
   readonly #others = new Set<Key>()
 
-  constructor(session: Session) {
+  /** Without a session, the puts are written into an empty cluster. */
+  constructor(session: Session | undefined) {
     this.#session = session
   }
 
@@ -53,9 +54,10 @@ export class CollectionFinder {
         if (defined.has(name) || !this.#others.has(name)) unknown.add(name)
       }
     }
-    const stored = new Map(await inParts([...unknown], (names) => withDefinition(this.#session, names)))
+    const session = this.#session
+    const stored = new Map(session && (await inParts([...unknown], (names) => withDefinition(session, names))))
     const fresh = [...defined].filter((name) => !stored.has(name))
-    const occupied = new Set(await inParts(fresh, (names) => withRecords(this.#session, names)))
+    const occupied = new Set(session && (await inParts(fresh, (names) => withRecords(session, names))))
     const touched: TouchedCollection[] = []
     for (const name of unknown) {
       if (stored.has(name) || defined.has(name)) {

@@ -34,7 +34,7 @@ export function collectionCommand(action: 'check' | 'rebuild' | 'drop-index', na
 
 /** Returns the entries of `inconsistentCollections` in the JSON output. */
 export async function warnAboutCollections(
-  session: Session,
+  session: Pick<Session, 'context' | 'suggest'>,
   work: 'restore' | 'import',
   names: readonly Key[],
 ): Promise<Rebuild[]> {
@@ -51,7 +51,7 @@ export async function warnAboutCollections(
 
 /** Returns the entries of `changedIndexes` in the JSON output. The names of indexes are safe for a terminal. */
 export async function warnAboutIndexes(
-  session: Session,
+  session: Pick<Session, 'context'>,
   work: 'restore' | 'import',
   changes: readonly IndexChange[],
 ): Promise<ChangedIndexes[]> {
