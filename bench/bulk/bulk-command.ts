@@ -6,6 +6,8 @@ import { FlotillaCluster } from './flotilla-cluster.ts'
 import type { BulkOptions } from './options.ts'
 import { type Result, SystemRun } from './system-run.ts'
 
+const DECIMALS = { s: 1, ms: 1, MB: 0, times: 2 }
+
 export function bulkCommand(options: BulkOptions, print: (line: string) => void): Promise<void> {
   return withServersAndData(options.dir, async (children, directory) => {
     const results = { flotilla: [] as Result[], etcd: [] as Result[] }
@@ -15,7 +17,7 @@ export function bulkCommand(options: BulkOptions, print: (line: string) => void)
         system === 'etcd' ? new EtcdCluster(children, directory) : new FlotillaCluster(children, directory, options)
       return new SystemRun(cluster, options, directory, (result) => {
         results[system].push(result)
-        const line = `${system.padEnd(9)}${labelOf(result).padEnd(30)}${amountOf(result).padStart(11)}`
+        const line = `${system.padEnd(9)}${labelOf(result).padEnd(32)}${amountOf(result).padStart(11)}`
         print(result.details === undefined ? line : `${line}  ${result.details}`)
       })
     })
@@ -40,5 +42,5 @@ function labelOf({ name, format }: Result): string {
 }
 
 function amountOf({ value, unit }: Result): string {
-  return `${value.toFixed(unit === 'MB' ? 0 : 1)} ${unit}`
+  return `${value.toFixed(DECIMALS[unit])} ${unit}`
 }

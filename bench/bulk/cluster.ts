@@ -59,6 +59,8 @@ export interface BulkCluster {
   backup(path: string, format: string): Promise<unknown>
   /** Creates a cluster from a backup, after `destroy`. `timed` wraps the restore itself, without starting servers. */
   restore(path: string, timed: (work: () => Promise<unknown>) => Promise<void>): Promise<void>
+  /** Like `restore`, for a cluster of one member, if the system can restore both online and offline. */
+  restoreAlone?(path: string, isOffline: boolean, timed: (work: () => Promise<unknown>) => Promise<void>): Promise<void>
 }
 
 /** A request that must not be retried, because it has already waited for `REQUEST_MS_MAX`. */

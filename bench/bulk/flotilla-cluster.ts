@@ -1,3 +1,4 @@
+import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { present } from '../../src/base/index.ts'
 import { waitUntilReady } from '../../src/subprocess/index.ts'
@@ -31,6 +32,8 @@ export class FlotillaCluster implements BulkCluster {
   readonly members: Member[] = []
   readonly formats: readonly string[]
   readonly #system: FlotillaSystem
+  readonly #oneStore: FlotillaSystem
+  readonly #engine: string
   readonly #directory: string
   readonly #http = new Http()
   #running: RunningFlotilla | undefined
@@ -38,6 +41,8 @@ export class FlotillaCluster implements BulkCluster {
 
   constructor(children: ChildProcesses, directory: string, { engine, formats, stores = 3 }: ClusterShape) {
     this.#system = new FlotillaSystem(children, { engine, stores, readyMs: STEP_MS_MAX })
+    this.#oneStore = new FlotillaSystem(children, { engine, stores: 1, readyMs: STEP_MS_MAX })
+    this.#engine = engine
     const missing = this.#system.missing()
     if (missing !== undefined) throw new OperatingError(missing)
     this.#directory = directory
@@ -48,8 +53,8 @@ export class FlotillaCluster implements BulkCluster {
     return this.#running?.brokers ?? []
   }
 
-  async start(): Promise<void> {
-    this.#running = await this.#system.start(this.#directory)
+  async start(system = this.#system): Promise<void> {
+    this.#running = await system.start(this.#directory)
     for (const id of this.#running.storeIds) this.#addMember(id)
     this.#lastId = this.members.length
   }
@@ -144,6 +149,15 @@ export class FlotillaCluster implements BulkCluster {
   async restore(path: string, timed: (work: () => Promise<unknown>) => Promise<void>): Promise<void> {
     await this.start()
     await timed(() => this.#cli(['restore', path]))
+  }
+
+  async restoreAlone(path: string, isOffline: boolean, timed: (work: () => Promise<unknown>) => Promise<void>): Promise<void> {
+    if (isOffline) {
+      const target = ['--to-dir', join(this.#directory, 's1'), '--engine', this.#engine]
+      await timed(() => runTool(process.execPath, [this.#system.tool, 'restore', path, ...target]))
+    }
+    await this.start(this.#oneStore)
+    if (!isOffline) await timed(() => this.#cli(['restore', path]))
   }
 
   get #launcher(): RunningFlotilla['launcher'] {

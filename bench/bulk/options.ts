@@ -21,6 +21,7 @@ const PARTS = [
   'balance-p99',
   'delete',
   'restore',
+  'restore-to-dir',
 ] as const
 const SYSTEMS = ['flotilla', 'etcd'] as const
 const FORMATS = ['ndjson', 'binary'] as const

@@ -2,6 +2,7 @@
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { present } from '../../src/base/index.ts'
 import type { BulkCluster, MoveReason } from './cluster.ts'
 import type { BulkOptions } from './options.ts'
 import { diskMb, type Usage, usageOf } from './resources.ts'
@@ -17,7 +18,7 @@ export interface Result {
   /** The backup format, if the result depends on it. */
   readonly format?: string | undefined
   readonly value: number
-  readonly unit: 's' | 'ms' | 'MB'
+  readonly unit: 's' | 'ms' | 'MB' | 'times'
   readonly details?: string
 }
 
@@ -46,7 +47,7 @@ export class SystemRun {
     await this.#cluster.settle()
     const value = Math.max(...this.#cluster.members.map(({ directory }) => diskMb(directory)))
     this.#report({ name: 'disk per member', value, unit: 'MB' })
-    if (parts.includes('restore') && !parts.includes('backup')) await this.#backups()
+    if (parts.some((part) => part.startsWith('restore')) && !parts.includes('backup')) await this.#backups()
     for (const part of parts) await this.#part(part)
     await this.#cluster.destroy()
     const peak = (field: keyof Usage): number => Math.max(...this.#usages.map((usage) => usage[field]))
@@ -98,7 +99,24 @@ export class SystemRun {
           await cluster.restore(join(this.#directory, format), (work) => this.#timed('restore', work, format))
           await this.#workload.gets(VERIFIED_KEYS)
         }
+        return
+      case 'restore-to-dir':
+        for (const format of cluster.formats) await this.#restoreAlone(format)
     }
+  }
+
+  async #restoreAlone(format: string): Promise<void> {
+    const cluster = this.#cluster
+    if (cluster.restoreAlone === undefined) return
+    const secondsOf = async (name: string, isOffline: boolean): Promise<number> => {
+      await cluster.destroy()
+      await cluster.restoreAlone?.(join(this.#directory, format), isOffline, (work) => this.#timed(name, work, format))
+      await this.#workload.gets(VERIFIED_KEYS)
+      return present(this.#seconds.get(`${name} ${format}`), 'the time of a restore')
+    }
+    const online = await secondsOf('one-store restore', false)
+    const offline = await secondsOf('restore to a directory', true)
+    this.#report({ name: 'offline over online', format, value: offline / online, unit: 'times' })
   }
 
   async #move(reason: MoveReason, isLoaded: boolean): Promise<void> {

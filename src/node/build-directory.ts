@@ -7,7 +7,7 @@
  *
  * - The placement group has a new cluster identity, the newest format and the shard map. The store is listed in the map,
  *   but registers at its first start, which records its address and labels.
- * - Each shard numbers its records from the revision floor, and continues from there. So does an empty shard.
+ * - Each shard numbers its records from the revision floor. All shards continue above the highest of these revisions.
  * - Cluster time stands still while no store runs, so all TTLs count from the first start.
  *
  * `UnfinishedDirectory` keeps a store from opening the directory before it is complete.
@@ -56,11 +56,11 @@ export interface BuiltDirectory {
   readonly shards: number
 }
 
-/** The records of one shard. */
 interface Loaded {
-  readonly start: Key
-  revision: number
-  bytes: number
+  /** The first key of each shard. */
+  readonly starts: readonly Key[]
+  /** The highest revision of a record, or the floor if there is none. */
+  readonly revision: number
 }
 
 /** Rejects with LogStoreError or DataStoreError, or with the failure of `records`. */
@@ -89,7 +89,7 @@ export async function buildDirectory(options: BuildOptions): Promise<BuiltDirect
     await createLogs(storage, states)
     await closers.closeAll()
     await directory.publish()
-    return { store: STANDALONE_STORE_ID, shards: loaded.length }
+    return { store: STANDALONE_STORE_ID, shards: loaded.starts.length }
   } catch (error) {
     // The cause takes precedence over an error during the cleanup.
     await closers.closeAll().catch(() => {})
@@ -98,42 +98,47 @@ export async function buildDirectory(options: BuildOptions): Promise<BuiltDirect
   }
 }
 
-async function load(loader: BulkLoader, { records, shardBytes, revisionFloor }: BuildOptions): Promise<Loaded[]> {
-  let shard: Loaded = { start: '', revision: revisionFloor, bytes: 0 }
-  const shards = [shard]
-  let previous = ''
+/** A key that is out of order merely costs a compaction, because it neither starts a shard nor escapes the counters. */
+async function load(loader: BulkLoader, { records, shardBytes, revisionFloor }: BuildOptions): Promise<Loaded> {
+  const starts: Key[] = ['']
+  let highestKey = ''
+  let highestRevision = revisionFloor
+  let revision = revisionFloor
+  let bytes = 0
   for await (const chunk of records) {
     let offset = 0
     for (const cursor = new RecordCursor(chunk); cursor.next(); offset = cursor.end) {
       const { key, value, ttlSeconds } = cursor
-      assert(key > previous, 'the records must be in key order')
-      if (shard.bytes >= shardBytes) {
-        shard = { start: shortestSeparator(previous, key), revision: revisionFloor, bytes: 0 }
-        shards.push(shard)
+      if (key > highestKey) {
+        if (bytes >= shardBytes) {
+          starts.push(shortestSeparator(highestKey, key))
+          revision = revisionFloor
+          bytes = 0
+        }
+        highestKey = key
       }
-      const revision = ++shard.revision
+      highestRevision = Math.max(highestRevision, ++revision)
       loader.put(
         key,
         ttlSeconds === undefined
           ? encodeRecord(revision, value)
           : encodeExpiringRecord(revision, value, START_MS + 1000 * ttlSeconds),
       )
-      shard.bytes += cursor.end - offset
-      previous = key
+      bytes += cursor.end - offset
     }
     await loader.drain()
   }
-  return shards
+  return { starts, revision: highestRevision }
 }
 
 /** The states of the placement group and of the data shards. */
-function initialStates(loaded: readonly Loaded[]): StateRecord[] {
+function initialStates({ starts, revision }: Loaded): StateRecord[] {
   const id = STANDALONE_STORE_ID
   const store: StoreInfo = { id, address: '', labels: {}, incarnation: '', version: '', state: 'registered' }
-  const { change } = planBootstrap({ stores: [store], replicas: 1, shards: loaded.length })
-  const states = loaded.map(({ start, revision }, index) => {
+  const { change } = planBootstrap({ stores: [store], replicas: 1, shards: starts.length })
+  const states = starts.map((start, index) => {
     const planned = present(change.shards[index], 'a planned shard')
-    const shard = { ...planned, start, end: loaded[index + 1]?.start, epoch: { ...planned.epoch, range: RANGE_EPOCH } }
+    const shard = { ...planned, start, end: starts[index + 1], epoch: { ...planned.epoch, range: RANGE_EPOCH } }
     return { ...soleReplica(shard, new KvMachine(shard, revision, START_MS).save()), comparedMs: 0 }
   })
   const machine = new PlacementMachine()

@@ -8,7 +8,7 @@ export const PROCESS_ERRORS = {
   STORE_MISMATCH: {
     title: 'The data directory does not match this store',
     explanation:
-      'The directory belongs to another store or cluster, is not a data directory, or is not the one that the cluster has registered for this store id. `openStore` and `createCluster` also reject a directory that needs the votes of stores that they do not run.',
+      'The directory belongs to another store or cluster, is not a data directory, holds an unfinished restore, or is not the one that the cluster has registered for this store id. `openStore` and `createCluster` also reject a directory that needs the votes of stores that they do not run.',
     cure: 'Check the store id, cluster id and data directory. Start the members of a replicated cluster with `startStore` or `flotilla start`. If the data is lost or outdated, see docs/operations/failures.md.',
   },
   UNSUPPORTED_VERSION: {

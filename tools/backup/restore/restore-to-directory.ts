@@ -4,6 +4,7 @@
  *
  * Import this file dynamically, because it loads the store.
  */
+import { Readable } from 'node:stream'
 import type { Key } from '../../../shard-map/index.ts'
 import { BACKUP_STATUS_PREFIX } from '../../../src/base/index.ts'
 import { RecordCursor } from '../../../src/chunks/index.ts'
@@ -22,6 +23,8 @@ import { inconsistentCollections } from './inconsistent-collections.ts'
 import { chunksOf, extentOf, type Partition, without } from './partitions.ts'
 import type { Restored, RestoreOptions } from './restore-backup.ts'
 import { SortedChanges } from './sorted-changes.ts'
+
+const CHUNKS_AHEAD = 4
 
 export type DirectoryOptions = Pick<RestoreOptions, 'source' | 'selection' | 'isSalvage' | 'command' | 'warnEmpty'> &
   Pick<BuildOptions, 'dir' | 'engine'>
@@ -93,7 +96,9 @@ async function* restorableChunks(
   let keys = 0
   let bytes = 0
   try {
-    for await (const records of chunksOf(partitions)) {
+    // The next chunks are read and decompressed while this one is written.
+    const chunks: AsyncIterable<Buffer> = Readable.from(chunksOf(partitions), { highWaterMark: CHUNKS_AHEAD })
+    for await (const records of chunks) {
       interrupted()
       yield statusPrefix === undefined ? records : without(records, keysWithPrefix(records, statusPrefix))
       keys += extentOf(records).keys

@@ -159,6 +159,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/storage/directory/contents.core.test.ts',
     'test/storage/directory/failure.core.test.ts',
     'test/storage/directory/ownership.core.test.ts',
+    'test/node/build-directory.core.test.ts',
   ],
   machine: ['test/machine', ...STORE_TESTS, 'test/fuzz'],
   transport: ['test/transport', 'test/fuzz'],
