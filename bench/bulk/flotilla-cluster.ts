@@ -151,7 +151,11 @@ export class FlotillaCluster implements BulkCluster {
     await timed(() => this.#cli(['restore', path]))
   }
 
-  async restoreAlone(path: string, isOffline: boolean, timed: (work: () => Promise<unknown>) => Promise<void>): Promise<void> {
+  async restoreAlone(
+    path: string,
+    isOffline: boolean,
+    timed: (work: () => Promise<unknown>) => Promise<void>,
+  ): Promise<void> {
     if (isOffline) {
       const target = ['--to-dir', join(this.#directory, 's1'), '--engine', this.#engine]
       await timed(() => runTool(process.execPath, [this.#system.tool, 'restore', path, ...target]))

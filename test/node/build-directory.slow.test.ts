@@ -1,12 +1,14 @@
 /** A built directory at a realistic size, and as the first store of a replicated cluster. */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
 import { startBroker } from '../../src/broker/index.ts'
 import { RecordPacker } from '../../src/chunks/index.ts'
 import { type EmbeddedStore, openStore, startStore } from '../../src/index.ts'
 import { buildDirectory } from '../../src/node/index.ts'
+import { EXPIRY_INDEX } from '../../src/storage/data-keys.ts'
+import { Manifest } from '../../src/storage/engines/level/manifest.ts'
+import { engineKey } from '../../src/storage/layout.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { freePort } from '../../tools/dev/cluster/ports.ts'
 import { run } from '../support/cli/run.ts'
@@ -27,12 +29,15 @@ async function* recordsOf(count: number, keyChars: number, ttlOf: (index: number
   }
 }
 
-test('an expiry index that exceeds its memory is complete, and causes no compaction of the records', async () => {
+test('an expiry index that exceeds its memory is complete, and shares no table with records', async () => {
   const dir = newDirectory()
   const count = 60_000
   const records = recordsOf(count, 1_000, (index) => (index % 10_000 === 0 ? 1 : 3600))
   await buildDirectory({ ...OPTIONS, dir, records, shardBytes: 2 ** 25 })
-  assert.doesNotMatch(readFileSync(path.join(dir, 'level/LOG'), 'utf8'), /Compacting \d+@\d \+ \d+@\d files[\s\S]*Generated/)
+  const tables = [...(await (await Manifest.find(path.join(dir, 'level'))).readOn()).values()]
+  const holdsIndex = (key: Uint8Array): boolean => key[0] === engineKey(EXPIRY_INDEX.start).charCodeAt(0)
+  assert.ok(tables.filter(({ firstKey }) => holdsIndex(firstKey)).length > 1)
+  assert.ok(tables.every(({ firstKey, lastKey }) => holdsIndex(firstKey) === holdsIndex(lastKey)))
   await using db = await openStore(dir)
   await poll('the short TTLs expire', WAIT_MS, async () => (await db.count({})) === count - 6)
 })

@@ -46,7 +46,7 @@ test('the backups of every release restore as they do into a cluster', async (t)
   for (const name of ['backup-format-1', 'backup-format-2', 'backup-format-3', 'log-format-1', 'repository-0.6.0']) {
     const location = temporaryDirectory(t)
     fs.cpSync(path.join(FIXTURES, name), location, { recursive: true })
-    await store.client.deleteRange({ prefix: '' })
+    await store.client.deleteRange({ start: '\0' })
     const online = await run(['-e', store.url, 'restore', location], { env })
     const { contents, stdout } = await restore(location)
     assert.deepEqual(contents, await store.contents(), name)
@@ -120,9 +120,20 @@ test('the backups of several clusters, or of a cluster and its copy, need --from
 
 test('an interruption, an occupied directory and the options of a cluster change nothing', async (t) => {
   await refused(EXIT.interrupted, FORMAT_1, [], { onSignal: (handler) => handler('SIGINT') })
-  for (const flags of ['--if-absent', '--overwrite', '--replace --prefix a', '--dry-run', '--resume', '--concurrency 2'])
+  for (const flags of [
+    '--if-absent',
+    '--overwrite',
+    '--replace --prefix a',
+    '--dry-run',
+    '--resume',
+    '--concurrency 2',
+  ])
     await refused(EXIT.usage, FORMAT_1, flags.split(' '))
-  for (const flags of [['--to-dir', ''], ['--to-dir', 's3://bucket'], ['--engine', 'rocksdb']])
+  for (const flags of [
+    ['--to-dir', ''],
+    ['--to-dir', 's3://bucket'],
+    ['--engine', 'rocksdb'],
+  ])
     assertExit(await run(['restore', FORMAT_1, ...flags]), EXIT.usage)
   const occupied = temporaryDirectory(t)
   fs.writeFileSync(path.join(occupied, 'log'), '')
