@@ -212,8 +212,8 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
     id: 'make room before the directory is locked',
     area: 'room to start',
     file: 'src/storage/directory/data-directory.ts',
-    before: 'const lock = await takeLock(root)',
-    after: 'const lock = await makeRoomIfShort(root).then(() => takeLock(root))',
+    before: 'await takeLock(root)',
+    after: 'await makeRoomIfShort(root).then(() => takeLock(root))',
     breaks: 'a start deletes no table that is in use',
   },
   {
