@@ -4,6 +4,7 @@ import { Command, CommanderError } from 'commander'
 import { addBulk, bulkCommand } from './bulk/index.ts'
 import { type CompareOptions, compareCommand, WORKLOAD_WORDS } from './compare/index.ts'
 import { addEmbedded } from './embedded/index.ts'
+import { addFeatures } from './features/index.ts'
 import { addLarge } from './large/index.ts'
 import type { ValueKind } from './load/index.ts'
 import { isOperatingError } from './operating-error.ts'
@@ -53,7 +54,7 @@ Examples:
   ${command} compare                                Flotilla, etcd and JetStream side by side, about half an hour
   ${command} compare --rounds 1 --duration 2s       a quick look
   ${command} compare --workloads ycsb               YCSB A to F on a million keys
-  ${command} shop                                   an ordinary application on Flotilla, etcd and PostgreSQL
+  ${command} shop                                   an ordinary application on Flotilla, etcd, PostgreSQL and MongoDB
   ${command} overload                               five times the peak for a minute, and what comes after
   ${command} scale                                  what a thousand shards, a slow disk, idle shards and a killed store cost
 
@@ -84,6 +85,7 @@ export async function runProgram(words: readonly string[], context: RunContext):
   })
   addBulk(program, (options) => bulkCommand(options, context.print))
   addEmbedded(program, `${context.command} ${words.join(' ')}`, context.print)
+  addFeatures(program, `${context.command} ${words.join(' ')}`, context.print)
   addLarge(program, context.print)
   addPrimitives(program, context.print)
   addShop(program, `${context.command} ${words.join(' ')}`, context)

@@ -5,11 +5,12 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { present } from '../../src/base/index.ts'
 import { type Client, connect, FlotillaError } from '../../src/index.ts'
 import { missingPackage, packageVersion } from '../optional-packages.ts'
-import { ask, type ChildProcesses, EtcdSystem, FlotillaSystem, PostgresSystem } from '../systems/index.ts'
+import { ask, type ChildProcesses, EtcdSystem, FlotillaSystem, MongodbSystem, PostgresSystem } from '../systems/index.ts'
 import type { ConnectedOrders, OrderStore } from './application.ts'
 import { COLLECTION_PREFIXES, collectionOrders } from './collection-orders.ts'
 import { etcdOrders } from './etcd-orders.ts'
 import { flotillaOrders } from './flotilla-orders.ts'
+import { mongodbOrders } from './mongodb-orders.ts'
 import { KEY_PREFIXES } from './orders.ts'
 import { postgresOrders } from './postgres-orders.ts'
 
@@ -22,6 +23,7 @@ export const SYSTEMS = [
   'collection-16',
   'etcd',
   'postgres',
+  'mongodb',
 ] as const
 export type SystemName = (typeof SYSTEMS)[number]
 
@@ -78,6 +80,7 @@ export function contendersOf(children: ChildProcesses): Record<SystemName, Conte
     'collection-16': flotilla(children, COLLECTION, SIXTEEN_SHARDS),
     etcd: etcd(children),
     postgres: postgres(children),
+    mongodb: mongodb(children),
   }
 }
 
@@ -166,6 +169,19 @@ function postgres(children: ChildProcesses): Contender {
     async start(directory) {
       const running = await system.start(directory)
       return withServers(await postgresOrders(running), running)
+    },
+  }
+}
+
+function mongodb(children: ChildProcesses): Contender {
+  const system = new MongodbSystem(children)
+  return {
+    label: 'MongoDB',
+    missing: () => system.missing() ?? missingPackage('mongodb'),
+    version: async () => `${await system.version()} with mongodb ${packageVersion('mongodb')}`,
+    async start(directory) {
+      const running = await system.start(directory)
+      return withServers(await mongodbOrders(running), running)
     },
   }
 }

@@ -23,6 +23,8 @@ const CALLERS_MAX = 10_000
 const ROUNDS_MAX = 100
 const LOAD_CALLERS = 64
 const SEED = 1
+/** The table gives ratios over those of these systems that were measured. */
+const BASELINES: readonly SystemName[] = ['postgres', 'mongodb']
 
 type Flags = Record<'systems' | 'callers' | 'orders' | 'rounds' | 'duration' | 'runIn' | 'dir', string> & {
   json?: string
@@ -123,7 +125,7 @@ export interface Result {
 export function addShop(program: Command, commandLine: string, context: Context): void {
   program
     .command('shop')
-    .description('measure an application with orders and two indexes, beside etcd and PostgreSQL')
+    .description('measure an application with orders and two indexes, beside etcd, PostgreSQL and MongoDB')
     .option(
       '--systems <list>',
       'systems to measure, if they are installed; flotilla-16 and collection-16 have 16 shards',
@@ -216,14 +218,15 @@ async function compare(
 }
 
 function tableOf(results: readonly Result[], contenders: Record<SystemName, Contender>): string[] {
-  const baselines = results.filter(({ system }) => system === 'postgres')
+  const baselines = BASELINES.filter((baseline) => results.some(({ system }) => system === baseline))
   const rows = results.map(({ system, callers, rounds }) => {
-    const baseline = baselines.find((each) => each.callers === callers)
-    const ratios = baseline === undefined ? [] : ratioCellsOf(rounds, baseline.rounds)
+    const ratios = baselines
+      .flatMap((baseline) => results.filter((each) => each.system === baseline && each.callers === callers))
+      .flatMap((baseline) => ratioCellsOf(rounds, baseline.rounds))
     return [contenders[system].label, String(callers), ...cellsOf(rounds), ...ratios]
   })
   return markdownTable([
-    ['Median (range)', 'callers', ...COLUMNS, ...(baselines.length > 0 ? ratioColumns('PostgreSQL') : [])],
+    ['Median (range)', 'callers', ...COLUMNS, ...baselines.flatMap((each) => ratioColumns(contenders[each].label))],
     ...rows,
   ])
 }

@@ -8,7 +8,7 @@ import { after, test } from 'node:test'
 import { promisify } from 'node:util'
 import { packageVersion } from '../../../bench/optional-packages.ts'
 import type { Result } from '../../../bench/shop/shop-command.ts'
-import { ChildProcesses, EtcdSystem, FlotillaSystem, PostgresSystem } from '../../../bench/systems/index.ts'
+import { ChildProcesses, EtcdSystem, FlotillaSystem, MongodbSystem, PostgresSystem } from '../../../bench/systems/index.ts'
 import { WITH_HOSTS } from '../../support/hosts.ts'
 import { program } from '../../support/places.ts'
 
@@ -18,7 +18,7 @@ chmodSync(directory, 0o711)
 after(() => rmSync(directory, { recursive: true, force: true }))
 
 const children = new ChildProcesses()
-const missing = [FlotillaSystem, EtcdSystem, PostgresSystem].flatMap((System) => new System(children).missing() ?? [])
+const missing = [FlotillaSystem, EtcdSystem, PostgresSystem, MongodbSystem].flatMap((System) => new System(children).missing() ?? [])
 
 function shop(packages: string, ...words: readonly string[]): Promise<{ readonly stdout: string }> {
   const env = { ...process.env, NODE_PATH: packages }
@@ -38,7 +38,7 @@ test('a system without its client is skipped', {
   await assert.rejects(shop('', '--systems', 'postgres'), { code: 1, stdout: /^skipping postgres: / })
 })
 
-test('a run measures the default systems without errors, compares it with PostgreSQL, and leaves only its results', {
+test('a run measures the default systems without errors, compares them with two peers, and leaves only its results', {
   skip: missing.join('; ') || WITH_HOSTS.skip,
 }, async () => {
   const file = join(directory, 'results.json')
@@ -46,14 +46,15 @@ test('a run measures the default systems without errors, compares it with Postgr
   const short = ['--orders', '200', '--callers', '1,8', '--rounds', '1', '-d', '500ms', '--run-in', '0']
   const { stdout } = await shop(packages, ...short, '--json', file)
   const { results }: { results: Result[] } = JSON.parse(readFileSync(file, 'utf8'))
-  const systems = ['flotilla', 'collection', 'flotilla-spread', 'collection-spread', 'etcd', 'postgres']
+  const systems = ['flotilla', 'collection', 'flotilla-spread', 'collection-spread', 'etcd', 'postgres', 'mongodb']
   assert.deepEqual(
     results.map(({ system, callers, rounds }) => [system, callers, rounds.map(({ errors }) => errors)]),
     [1, 8].flatMap((callers) => systems.map((system) => [system, callers, [{}]])),
   )
-  const [spread = 0, , , postgres = 0] = results.slice(-4).map(({ rounds }) => rounds[0]?.operationsPerSecond)
+  const [spread = 0, , , postgres = 0, mongodb = 0] = results.slice(-5).map(({ rounds }) => rounds[0]?.operationsPerSecond)
   const row = /^\| Flotilla, three shards +\| +8 \|.*$/m.exec(stdout)?.[0]
-  assert.equal(Number(row?.split('|').at(-3))?.toFixed(2), (spread / postgres).toFixed(2))
+  assert.equal(Number(row?.split('|').at(-5))?.toFixed(2), (spread / postgres).toFixed(2))
+  assert.equal(Number(row?.split('|').at(-3))?.toFixed(2), (spread / mongodb).toFixed(2))
   assert.deepEqual(readdirSync(directory), ['results.json'])
 })
 

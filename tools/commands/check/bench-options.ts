@@ -99,6 +99,19 @@ export const BENCH_COMMANDS: readonly BenchCommand[] = [
     ],
   },
   {
+    name: 'features',
+    description: 'measure the CPU time of index builds, clears, purges, counts and short snapshots',
+    options: [
+      ['--workloads <list>', 'workloads to run'],
+      ['--interfaces <list>', 'interfaces to call'],
+      ['--scale <factor>', 'multiplies the size of each workload'],
+      ['--rounds <n>', 'number of measurements, after one that warms up'],
+      ['--idle <time>', 'pause between writing the data and each measurement'],
+      ['--dir <path>', 'directory for temporary data'],
+      ['--json <file>', 'also write the results as JSON'],
+    ],
+  },
+  {
     name: 'large',
     description: 'fill one local store with gigabytes of data, and compare the cost of each operation between sizes',
     options: [
@@ -126,7 +139,7 @@ export const BENCH_COMMANDS: readonly BenchCommand[] = [
   },
   {
     name: 'shop',
-    description: 'measure an application with orders and two indexes, beside etcd and PostgreSQL',
+    description: 'measure an application with orders and two indexes, beside etcd, PostgreSQL and MongoDB',
     options: [
       ['--systems <list>', 'systems to measure'],
       ['--callers <list>', 'numbers of concurrent callers'],
