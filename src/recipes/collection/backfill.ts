@@ -3,6 +3,7 @@
  *
  * A batch commits only if its records, the unique entries that it read and the definition are unchanged, so it never
  * overwrites the work of a concurrent writer. A record whose entries exist is left out of the conditions, and of any retry.
+ * A batch's first attempt assumes that an unbuilt index has none of its entries, which saves reading them.
  * A write creates its record's entries, except that of an unchanged unique value. If a record without such an entry keeps
  * changing, the pass shortens its attempts to one read and one commit, and competes as an ordinary writer does.
  *
@@ -27,6 +28,7 @@ const IDS_SHOWN_MAX = 10
 const UNWRITTEN_MAX = 100_000
 const FOLLOW_MS = 1_000
 const RACES_MAX = 20
+const ABSENT: Read = { value: undefined, revision: 0 }
 
 interface Wanted extends Read {
   readonly index: Index
@@ -203,7 +205,9 @@ export class RecordPass {
       if (this.#judge !== undefined) result.invalid.push(...(await this.#judge(id, value, judged)))
     }
     const wanted = all.filter((each) => this.#mayLack(each))
-    const entries = await readKeys(client, [...new Set(wanted.map(({ key }) => key))], request)
+    const isGuess = this.#repairs && this.#lacked.size === 0 && indexes.every(({ ready }) => !ready)
+    const keys = [...new Set(wanted.map(({ key }) => key))]
+    const entries = isGuess ? new Map(keys.map((key) => [key, ABSENT])) : await readKeys(client, keys, request)
     const holders = await this.#readHolders(wanted, entries, meanBytes(items), options)
     for (const each of wanted) this.#compareEntry(each, entries.get(each.key) as Read, holders, result)
     return result
@@ -274,7 +278,14 @@ interface Checkpoint {
   readonly revision: number
 }
 
-/** Fills an index and marks it ready. Returns the error to report if some records cannot have an entry. */
+export interface BuildResult {
+  /** The error to report, if some records cannot have an entry. */
+  readonly error?: FlotillaError
+  /** Whether this call has judged every record itself. */
+  readonly hasJudgedAll?: boolean
+}
+
+/** Fills an index and marks it ready. */
 export async function buildIndex(
   catalog: Catalog,
   index: Index,
@@ -282,7 +293,7 @@ export async function buildIndex(
   judge: Judge | undefined,
   report: (progress: Omit<Progress, 'total'>) => void,
   options: RequestOptions,
-): Promise<FlotillaError | undefined> {
+): Promise<BuildResult> {
   const { layout } = catalog
   const key = layout.progressOf(index)
   const read = async (request: () => RequestOptions): Promise<Checkpoint> => {
@@ -317,9 +328,12 @@ export async function buildIndex(
       { since, range, keysMax: pass.keysMax, weigh: pass.weigh, step, onDone },
       options,
     )
-    if (!isBuilding) return undefined
-    if (!pass.isComplete(index)) return indexFailed(layout.name, index, 'was not built', pass)
-    if (isAtEnd) break
+    if (!isBuilding) return {}
+    if (!pass.isComplete(index)) return { error: indexFailed(layout.name, index, 'was not built', pass) }
+    if (isAtEnd) {
+      await retrying(catalog, options, (request) => catalog.markReady(index, since, request))
+      return { hasJudgedAll: start.after === undefined }
+    }
     for (let previous = -1; previous !== start.revision;) {
       previous = start.revision
       await catalog.pause(FOLLOW_MS, options)
@@ -327,8 +341,6 @@ export async function buildIndex(
       if (start.done > done) report({ phase: 'records', index: index.name, done: start.done })
     }
   }
-  await retrying(catalog, options, (request) => catalog.markReady(index, since, request))
-  return undefined
 }
 
 export function indexFailed(

@@ -6,7 +6,7 @@ import type { Catalog, Definition, Stored, Version } from './definition.ts'
 
 /** The default time for one batch, including its retries. */
 const STEP_MS = 30_000
-const BATCH_KEYS_MAX = 500
+const BATCH_KEYS_MAX = LIMITS.scanPageItemsMax
 const BATCH_BYTES_MAX = 4 * 1024 * 1024
 const RETRY_PAUSE_MS = 200
 

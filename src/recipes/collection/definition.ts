@@ -230,7 +230,8 @@ export class Catalog {
       return (await this.client.txn(txn, { ...request, revisions: false })).succeeded
     } catch (error) {
       if (!(error instanceof FlotillaError) || error.outcome !== 'none') throw error
-      if (error.code === 'TRANSACTION_CONFLICT' || !this.isInClusterOf(version)) return false
+      const isConflict = error.code === 'TRANSACTION_CONFLICT' || error.code === 'PRECONDITION_FAILED'
+      if (isConflict || !this.isInClusterOf(version)) return false
       throw error
     }
   }

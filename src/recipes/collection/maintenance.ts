@@ -1,7 +1,13 @@
 /** The operations on a whole collection. Each runs beside writers, in small steps, and can be repeated after a crash. */
 import { LIMITS, present, utf8Decode } from '../../base/index.ts'
-import { type BatchOperation, type EntryOf, invalidArgument, type RequestOptions } from '../../client/index.ts'
-import { buildIndex, RecordPass } from './backfill.ts'
+import {
+  type BatchOperation,
+  type EntryOf,
+  invalidArgument,
+  type RequestOptions,
+  type TxnCondition,
+} from '../../client/index.ts'
+import { type BuildResult, buildIndex, RecordPass } from './backfill.ts'
 import { type Batch, meanBytes, readRecords, retrying, walk } from './batches.ts'
 import { type Catalog, checkIndexName, currentOf, type Definition } from './definition.ts'
 import { ENTRY_GRACE_SECONDS, entryTtl, type Index } from './layout.ts'
@@ -31,12 +37,14 @@ export async function build(
   let failure: Error | undefined
   // An index that cannot be built does not hold up the others.
   for (const index of declared) {
-    let error: Error | undefined
+    let built: BuildResult = {}
     if (!index.ready) {
       await deleteOldEntries(catalog, index.name, options)
-      error = await buildIndex(catalog, index, since, judge, await report(), options)
+      built = await buildIndex(catalog, index, since, judge, await report(), options)
     }
-    if (judge !== undefined) error ??= await verifyIndex(catalog, index, since, records.reread, report, options)
+    let { error, hasJudgedAll = false } = built
+    if (judge !== undefined)
+      error ??= await verifyIndex(catalog, index, since, records.reread, hasJudgedAll, report, options)
     failure ??= error
   }
   if (failure !== undefined) throw failure
@@ -219,24 +227,22 @@ export async function clear(catalog: Catalog, options: RequestOptions): Promise<
     const { indexes } = version.definition
     // Another process may have added an index since the walk began.
     if (items.length > keysMaxFor(indexes)) return 'conflict'
-    const conditions = items.map(({ key, revision }): { key: Uint8Array | string; revision: number } => ({
-      key,
-      revision,
-    }))
-    const keys: (Uint8Array | string)[] = items.map(({ key }) => key)
+    // A delete carries its own condition, so that its key is sent and decoded once.
+    const deletes = items.map(({ key, revision }): BatchOperation => ({ op: 'delete', key, ifRevision: revision }))
+    const conditions: TxnCondition[] = []
     const released = new Map<string, string[]>()
     for (const { key, value } of items) {
       const id = layout.idOf(key)
       if (id === undefined) continue
-      const { deletes, releases } = entryChanges(catalog, indexes, { id }, value, undefined)
-      keys.push(...deletes)
-      for (const entry of releases) released.set(entry, [...(released.get(entry) ?? []), id])
+      const changes = entryChanges(catalog, indexes, { id }, value, undefined)
+      for (const entry of changes.deletes) deletes.push({ op: 'delete', key: entry })
+      for (const entry of changes.releases) released.set(entry, [...(released.get(entry) ?? []), id])
     }
     for (const [key, { value, revision }] of await readKeys(client, [...released.keys()], request)) {
-      conditions.push({ key, revision })
-      if (value !== undefined && present(released.get(key), 'ids').includes(layout.idIn(value) ?? '')) keys.push(key)
+      if (value !== undefined && present(released.get(key), 'ids').includes(layout.idIn(value) ?? ''))
+        deletes.push({ op: 'delete', key, ifRevision: revision })
+      else conditions.push({ key, revision })
     }
-    const deletes = keys.map((key) => ({ op: 'delete', key }) as const)
     // With the key, a retry after a lost reply learns that these records were deleted.
     const idempotencyKey = `${run}-${attempts++}`
     if (await catalog.commit(version, conditions, deletes, { ...request(), idempotencyKey })) {

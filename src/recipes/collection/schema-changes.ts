@@ -23,12 +23,16 @@ import type { InvalidRecord, Progress } from './types.ts'
 
 const SAMPLES = 3
 
-/** Returns the error to report, if some records are not stored as the schema now reads them. */
+/**
+ * Returns the error to report, if some records are not stored as the schema now reads them. With `hasJudgedAll`, the
+ * build of the index has just applied a stricter test to every record.
+ */
 export async function verifyIndex(
   catalog: Catalog,
   index: Index,
   since: Version,
   reread: Reread,
+  hasJudgedAll: boolean,
   reporter: () => Promise<(progress: Omit<Progress, 'total'>) => void>,
   options: RequestOptions,
 ): Promise<FlotillaError | undefined> {
@@ -63,7 +67,7 @@ export async function verifyIndex(
     report({ phase: 'records', index: index.name, done })
     return 'done'
   }
-  await walk(catalog, { since, range: layout.allRecords, step }, options)
+  if (!hasJudgedAll) await walk(catalog, { since, range: layout.allRecords, step }, options)
   if (invalid.length > 0)
     return indexFailed(layout.name, index, 'does not match the schema', { duplicates: [], invalid })
   try {

@@ -360,6 +360,28 @@ collectionTest('build reads no more than samples if the schema changes no entry'
   assert.deepEqual(await dump(db), before)
 })
 
+collectionTest('a new index is checked against its schema in the pass that fills it', async ({ db }) => {
+  const schema = z.object({ email: z.string().toLowerCase() })
+  await putRaw(db, [['a', { email: 'ada@x' }]])
+  for (const expected of [[1], []]) {
+    const reports: number[] = []
+    await new Collection(db, 'users', { schema, indexes: EMAIL }).build({
+      onProgress: ({ done }) => reports.push(done),
+    })
+    assert.deepEqual(reports, expected)
+  }
+})
+
+collectionTest('a build checks the records that a process without the schema has filled in', async ({ db }) => {
+  const records = numbered(600).map((id, i) => [id, { email: i === 9 ? 'Ada@x' : id }] as const)
+  await putRaw(db, records)
+  const stop = new AbortController()
+  const options = { signal: stop.signal, onProgress: () => stop.abort() }
+  await assert.rejects(new Collection(db, 'users', { indexes: EMAIL }).build(options), { code: 'ABORTED' })
+  const schema = z.object({ email: z.string().toLowerCase() })
+  await assert.rejects(new Collection(db, 'users', { schema, indexes: EMAIL }).build(), { reason: 'invalid-record' })
+})
+
 collectionTest('a value that only newer code knows does not fail the build of a rollback', async ({ db, users }) => {
   await users.put('a', { team: 'archived', age: 1 })
   const schema = z.object({ team: z.enum(['red']).catch('red'), age: z.number() })

@@ -291,6 +291,14 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
     breaks: 'dropIndex leaves an index that was added again',
   },
   {
+    id: 'collection: clear a replaced version',
+    area: 'collections',
+    file: 'src/recipes/collection/maintenance.ts',
+    before: "BatchOperation => ({ op: 'delete', key, ifRevision: revision })",
+    after: "BatchOperation => ({ op: 'delete', key })",
+    breaks: 'clear deletes a record together with its current entries',
+  },
+  {
     id: "collection: clear another record's entry",
     area: 'collections',
     file: 'src/recipes/collection/maintenance.ts',
@@ -400,6 +408,14 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
     file: 'src/recipes/collection/backfill.ts',
     before: 'if (this.#judge !== undefined) result',
     after: 'if (false) result',
+    breaks: 'an index agrees with the output of the schema',
+  },
+  {
+    id: "collection: trust another process's part of a build",
+    area: 'collections',
+    file: 'src/recipes/collection/backfill.ts',
+    before: 'hasJudgedAll: start.after === undefined',
+    after: 'hasJudgedAll: true',
     breaks: 'an index agrees with the output of the schema',
   },
   {
