@@ -58,6 +58,18 @@ export class Draft {
     return page
   }
 
+  /** Like `fetch`, with a scan, for ascending keys with few others between them. Returns those that the scan lacked. */
+  async fetchAdjacent(keys: readonly Key[]): Promise<ReadonlySet<Key>> {
+    const [first] = keys
+    if (first === undefined) return new Set()
+    const { items, next } = await this.scan(first, `${keys.at(-1)}\0`, keys.length)
+    const absent = new Set(next === undefined ? keys : keys.filter((key) => key < next))
+    for (const { key } of items) absent.delete(key)
+    for (const key of absent) if (!this.#fetched.has(key)) this.#fetched.set(key, undefined)
+    await this.fetch(keys)
+    return absent
+  }
+
   /** Lists a page of stored keys, without the buffered writes. */
   list(start: Key, end: Key, itemsMax: number, reverse = false): Promise<ScanResponse> {
     return this.#page(start, end, itemsMax, true, reverse)

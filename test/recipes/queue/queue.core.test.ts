@@ -236,8 +236,8 @@ test('jobs of the maximum size pass through every state', async () => {
 
 test('purge deletes the selected jobs and frees their ids', async () => {
   const queue = new Queue(db, 'purge')
-  // A purge deletes at most 200 jobs per step.
-  const [ready, delayed] = [200 + scaled(40), scaled(40)]
+  // A purge deletes at most 425 jobs per step.
+  const [ready, delayed] = [425 + scaled(40), scaled(40)]
   await Promise.all(range(ready + delayed).map((id, i) => queue.push('', { id, delay: i < ready ? 0 : HOUR_MS })))
   const active = await take(queue)
   await assert.rejects(queue.purge({ state: 'failed' as never }), INVALID)

@@ -267,6 +267,16 @@ export const COORDINATION_MUTANTS: readonly Mutant[] = [
     breaks: 'a cancelled take is no failure',
   },
   {
+    id: 'queue: purge a job that was just delivered',
+    area: 'coordination',
+    file: 'src/executor/coordination/queue/bulk.ts',
+    before:
+      '  await jobs.draft.fetchAdjacent(ofItems.map(([state]) => state))\n  return await jobs.draft.fetchAdjacent(ofItems.map(([, lock]) => lock))',
+    after:
+      '  const absent = await jobs.draft.fetchAdjacent(ofItems.map(([, lock]) => lock))\n  await jobs.draft.fetchAdjacent(ofItems.map(([state]) => state))\n  return absent',
+    breaks: 'a purge of the waiting jobs spares the active ones',
+  },
+  {
     id: 'queue: orphan the details of a job',
     area: 'coordination',
     file: 'src/executor/coordination/queue/job-table.ts',

@@ -282,6 +282,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   reloads: ['test/tools/commands/server/serve.core.test.ts'],
   feeds: ['test/features/feeds/delivery.core.test.ts'],
   coordination: [
+    'test/executor/coordination/purge.test.ts',
     'test/recipes/leader-locks.core.test.ts',
     'test/recipes/queue/queue.core.test.ts',
     'test/recipes/queue/json-queue.test.ts',

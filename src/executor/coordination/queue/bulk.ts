@@ -6,6 +6,8 @@ import type { JobTable } from './job-table.ts'
 import { below, fromCursor, type Range, remaining, scheduledRanges, toCursor, within } from './ranges.ts'
 
 const PAGE_ITEMS = 200
+/** A waiting job takes two checks and two writes, so this many nearly fill a round. */
+const PURGED_ITEMS = 425
 const FILL_MAX = 0.9
 
 export async function purge(
@@ -28,20 +30,33 @@ export async function purge(
   for (const { range, part } of remaining(keys, ranges, cursor)) {
     const [start, end] = part
     if (range === ids) return { count, next: toCursor(keys, await sweepIds(jobs, start, end), end) }
-    const page = await draft.list(start, end, PAGE_ITEMS)
-    await draft.fetch(page.items.flatMap(({ key }) => jobs.companionsOf(key)))
+    const page = await draft.list(start, end, PURGED_ITEMS)
+    const absentLocks = await fetchCompanions(jobs, page.items)
     for (const { key, revision } of page.items) {
       if (draft.fill >= FILL_MAX) return { count, next: toCursor(keys, key, end) }
       const [, taken] = jobs.companionsOf(key)
-      const isActive = taken !== undefined && draft.get(taken) !== undefined
+      const isUnlocked = taken !== undefined && absentLocks.has(taken) && draft.peek(taken) === undefined
+      const isActive = taken !== undefined && !isUnlocked && draft.get(taken) !== undefined
       const isSelected = state === undefined || isActive === (state === 'active')
       if (!isSelected || (range === items && taken === undefined) || !draft.expect(key, revision)) continue
-      jobs.remove(key)
+      jobs.remove(key, isUnlocked)
       count++
     }
     if (page.next !== undefined) return { count, next: toCursor(keys, page.next, end) }
   }
   return { count, next: null }
+}
+
+/**
+ * Returns the locks that were absent after their items' states had been read. A delivery writes the state together with
+ * the lock, so a commit that validates the state need neither validate nor delete such a lock.
+ */
+async function fetchCompanions(jobs: JobTable, page: readonly { readonly key: Key }[]): Promise<ReadonlySet<Key>> {
+  const all = page.map(({ key }) => jobs.companionsOf(key))
+  const ofItems = all.filter((companions) => companions.length === 2)
+  await jobs.draft.fetch(all.filter((companions) => companions.length === 1).flat())
+  await jobs.draft.fetchAdjacent(ofItems.map(([state]) => state))
+  return await jobs.draft.fetchAdjacent(ofItems.map(([, lock]) => lock))
 }
 
 /** Deletes the entries of `ids/` whose job no longer exists. Returns where to continue. */

@@ -111,11 +111,12 @@ export class JobTable {
     this.#store(this.keys.deadKey(`${this.keys.numberOf(key)}-${this.#nonce()}`, state), value, state)
   }
 
-  /** The job's companions must have been fetched. */
-  remove(key: Key): JobState {
+  /** The job's companions must have been fetched. `isUnlocked` says that an item has no lock to delete. */
+  remove(key: Key, isUnlocked = false): JobState {
     const state = this.stateOf(key)
     const companions = this.companionsOf(key)
     const stored = companions.length === 1 && state.details === undefined ? [] : companions
+    if (isUnlocked) stored.pop()
     for (const each of [key, ...stored, this.keys.indexKey(key, state.id)])
       if (each !== undefined) this.draft.delete(each)
     return state
