@@ -5,7 +5,14 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { present } from '../../src/base/index.ts'
 import { type Client, connect, FlotillaError } from '../../src/index.ts'
 import { missingPackage, packageVersion } from '../optional-packages.ts'
-import { ask, type ChildProcesses, EtcdSystem, FlotillaSystem, MongodbSystem, PostgresSystem } from '../systems/index.ts'
+import {
+  ask,
+  type ChildProcesses,
+  EtcdSystem,
+  FlotillaSystem,
+  MongodbSystem,
+  PostgresSystem,
+} from '../systems/index.ts'
 import type { ConnectedOrders, OrderStore } from './application.ts'
 import { COLLECTION_PREFIXES, collectionOrders } from './collection-orders.ts'
 import { etcdOrders } from './etcd-orders.ts'

@@ -43,6 +43,8 @@ export const LIMITS = {
   rangeDeleteKeysMax: 512,
   /** The same in an extended command. Fewer entries save round trips, and each still applies in milliseconds. */
   extendedRangeDeleteKeysMax: 4096,
+  /** The highest `limit` of a range delete. */
+  rangeDeleteLimitMax: 1_000_000_000,
   /** Keys removed by one expiry entry. Rechecking each during apply takes about 10 us. */
   expireKeysMax: 512,
   /** About 30 years. A key that must last longer needs no TTL. */

@@ -30,6 +30,8 @@ export interface ScanRange {
   readonly keysOnly?: boolean
 }
 
+export type DeletedRange = Pick<ScanRange, 'start' | 'end'> & { readonly limit?: number | undefined }
+
 /** The reads that live data and snapshots have in common. */
 export interface Reader {
   getMany(keys: readonly Key[], call: CallContext): Promise<(OwnedBytes | undefined)[]>
@@ -49,12 +51,14 @@ export interface Backend extends Reader {
   getEntry(key: Key, call: CallContext): Promise<EntryOf | undefined>
   /** Reads keys with their revisions and TTLs. */
   getEntries(keys: readonly Key[], call: CallContext): Promise<(Omit<EntryOf, 'key'> | undefined)[]>
+  /** Reads one page. Returns undefined unless it has the whole result, and shows a single point in time. */
+  scanAtOnce(range: ScanRange, call: CallContext): Promise<EntryOf[] | undefined>
   put(operation: Operation<'put'>, call: CallContext): Promise<{ readonly revision: number }>
   increment(operation: Operation<'increment'>, call: CallContext): Promise<number>
   touch(operation: Operation<'touch'>, call: CallContext): Promise<boolean>
   delete(operation: Operation<'delete'>, call: CallContext): Promise<boolean>
   count(range: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<number>
-  deleteRange(range: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<number>
+  deleteRange(range: DeletedRange, call: CallContext): Promise<number>
   batch(operations: readonly KvOperation[], atomic: boolean, call: CallContext): Promise<BatchResult[]>
   txn(request: TxnRequest, commit: CommitOptions, call: CallContext): Promise<TxnResult>
   execute(command: MachineCommand, call: CallContext): Promise<unknown>

@@ -235,7 +235,9 @@ export class BaseClient implements Client {
     rejectConditions('deleteRange', extra)
     const { start, end } = toRange(requireBound(options))
     // Gateways require a non-empty bound, and the zero byte is the lowest key.
-    return await this.#send('write', call, (backend, own) => backend.deleteRange({ start: start || '\0', end }, own))
+    const range = { start: start || '\0', end, limit: toDeleteLimit(options) }
+    if (range.limit === 0) return 0
+    return await this.#send('write', call, (backend, own) => backend.deleteRange(range, own))
   }
 
   async snapshot(options: SnapshotOptions = {}): Promise<Snapshot> {
@@ -266,6 +268,12 @@ export class BaseClient implements Client {
       locks: this.#locks,
       getEntries: async (keys, options) =>
         await this.#send('read', this.#begin('getMany', options), (backend, own) => backend.getEntries(keys, own)),
+      scanAtOnce: async (options) => {
+        const call = this.#begin('scan', options)
+        const { reverse = false, limit = Number.POSITIVE_INFINITY } = options
+        const range = { ...toRange(options), reverse, limit }
+        return await this.#send('read', call, (backend, own) => backend.scanAtOnce(range, own))
+      },
       track: (options, acquire) => acquire(options),
     }
   }
@@ -412,6 +420,12 @@ function writeKind(operations: readonly KvOperation[]): CallKind {
 async function getMany(reader: Reader, keys: readonly Bytes[], call: CallContext): Promise<(OwnedBytes | undefined)[]> {
   const names = toList(keys, 'keys', LIMITS.batchOpsMax).map(toKey)
   return names.length === 0 ? [] : await reader.getMany(names, call)
+}
+
+function toDeleteLimit({ limit }: DeleteRangeOptions): number | undefined {
+  if (limit === undefined || limit === Number.POSITIVE_INFINITY) return undefined
+  if (limit <= LIMITS.rangeDeleteLimitMax) return limit
+  throw invalidArgument(`the limit of a range delete must be at most ${LIMITS.rangeDeleteLimitMax}`)
 }
 
 async function* scan(

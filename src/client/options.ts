@@ -116,7 +116,7 @@ const OPTIONS: Readonly<Record<string, Rule>> = {
   limit: {
     is: 'a non-negative integer',
     accepts: (value) => value === Number.POSITIVE_INFINITY || isCount(value),
-    calls: ['scan', 'keys'],
+    calls: ['scan', 'keys', 'deleteRange'],
   },
 }
 

@@ -21,6 +21,7 @@ import type {
   Backend,
   CallContext,
   CommitOptions,
+  DeletedRange,
   OpenBackend,
   Operation,
   ScanRange,
@@ -165,11 +166,11 @@ class RouterBackend implements Backend {
     return this.#call('count', call, countPages, unchanged)
   }
 
-  deleteRange({ start, end }: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<number> {
+  deleteRange({ start, end, limit }: DeletedRange, call: CallContext): Promise<number> {
     return this.#call(
       'deleteRange',
       call,
-      (options) => this.#router.deleteRange(start, end, { ...options, shouldContinue: () => true }),
+      (options) => this.#router.deleteRange(start, end, { ...options, limit, shouldContinue: () => true }),
       ({ deleted }) => deleted,
     )
   }
@@ -211,6 +212,19 @@ class RouterBackend implements Backend {
         (options) => this.#router.scan({ ...page, consistency, withTtls: true }, options),
         unchanged,
       ),
+    )
+  }
+
+  scanAtOnce({ start, end, reverse, limit }: ScanRange, call: CallContext): Promise<EntryOf[] | undefined> {
+    const page = { start, end, reverse, keysOnly: false, itemsMax: Math.min(limit, LIMITS.scanPageItemsMax) }
+    return this.#call(
+      'scan',
+      call,
+      (options) => this.#router.scan({ ...page, consistency: 'linearizable', withTtls: true }, options),
+      ({ items, next, isAtomic }) =>
+        isAtomic && (next === undefined || items.length === limit)
+          ? items.map((item) => entryOf(item.key, item))
+          : undefined,
     )
   }
 

@@ -104,7 +104,7 @@ export interface ScanOptions extends ReadOptions {
 
 export type CountOptions = Omit<ScanOptions, 'reverse' | 'limit'>
 
-export type DeleteRangeOptions = RepeatableOptions & Pick<ScanOptions, 'prefix' | 'start' | 'end'>
+export type DeleteRangeOptions = RepeatableOptions & Pick<ScanOptions, 'prefix' | 'start' | 'end' | 'limit'>
 
 export interface SnapshotOptions extends RequestOptions {
   readonly prefix?: Bytes
@@ -463,7 +463,7 @@ export interface Client extends AsyncDisposable {
   /**
    * Deletes a range of any size in key order and returns the number of keys deleted. It is not atomic, and `timeout`
    * applies to each step; use `signal` to limit the whole call. Requires `prefix`, `start` or `end`, none of
-   * which may be empty or `undefined`. `start: '\0'` deletes all keys.
+   * which may be empty or `undefined`. `start: '\0'` deletes all keys. `limit` requires an `idempotencyKey`.
    * @example
    * const deleted = await db.deleteRange({ prefix: 'session/' })
    */

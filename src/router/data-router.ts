@@ -291,8 +291,12 @@ export class DataRouter implements StoreRouter {
     let stalenessMs = 0
     let bytes = 0
     const deadlineMs = deadlineOf(this.#context, options)
+    let reads = 0
+    const pageTo = (next: Key | undefined): ScanResponse =>
+      reads === 1 ? { items, next, stalenessMs, isAtomic: true } : { items, next, stalenessMs }
     for (;;) {
-      if (end !== undefined && start >= end) return { items, next: undefined, stalenessMs }
+      if (end !== undefined && start >= end) return pageTo(undefined)
+      reads++
       const { reply, shard } = await this.#scanShard(
         request,
         start,
@@ -308,14 +312,13 @@ export class DataRouter implements StoreRouter {
       const last = reply.items[reply.items.length - 1]
       if (request.reverse) {
         if (reply.more && last !== undefined) end = last.key
-        else if (shard.start === '' || shard.start <= start) return { items, next: undefined, stalenessMs }
+        else if (shard.start === '' || shard.start <= start) return pageTo(undefined)
         else end = shard.start
       } else if (reply.more && last !== undefined) start = `${last.key}\0`
-      else if (shard.end === undefined || (end !== undefined && shard.end >= end))
-        return { items, next: undefined, stalenessMs }
+      else if (shard.end === undefined || (end !== undefined && shard.end >= end)) return pageTo(undefined)
       else start = shard.end
       if (items.length >= request.itemsMax || bytes >= LIMITS.scanPageBytesMax)
-        return { items, next: request.reverse ? end : start, stalenessMs }
+        return pageTo(request.reverse ? end : start)
     }
   }
 

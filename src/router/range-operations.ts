@@ -1,7 +1,7 @@
 /** Counts and deletes key ranges in bounded steps, so that memory and the time per turn do not depend on their size. */
 import type { Key } from '../../shard-map/index.ts'
 import { assert, LIMITS } from '../base/index.ts'
-import { type DeleteOrigin, FlotillaError, type KeySpan, type UsageReply } from '../protocol/index.ts'
+import { type DeleteOrigin, errorValue, FlotillaError, type KeySpan, type UsageReply } from '../protocol/index.ts'
 import { IdempotentRetry } from './idempotent-retry.ts'
 import { deadlineOf, route, until } from './route.ts'
 import type { CallTarget } from './routed-call.ts'
@@ -61,7 +61,8 @@ export async function deleteRange(
   end: Key | undefined,
   options: DeleteRangeOptions,
 ): Promise<DeleteRangeResponse> {
-  const { idempotencyKey, shouldContinue } = options
+  const { idempotencyKey, shouldContinue, limit = Number.POSITIVE_INFINITY } = options
+  if (idempotencyKey === undefined && Number.isFinite(limit)) throw unrepeatableLimit()
   const deadlineMs = deadlineOf(context, options)
   const whole =
     idempotencyKey === undefined
@@ -71,12 +72,12 @@ export async function deleteRange(
   let deleted = 0
   let from: Key | undefined = options.from ?? start
   try {
-    while (isBefore(from, end)) {
+    while (isBefore(from, end) && deleted < limit) {
       const left = shouldContinue === undefined ? until(context, options, deadlineMs) : options
-      const slice: Slice = await deleteSlice(context, from, origin, whole?.part(), left)
+      const slice: Slice = await deleteSlice(context, from, origin, keysMaxFor(limit - deleted), whole?.part(), left)
       deleted += slice.deleted
       from = slice.next
-      if (isBefore(from, end) && shouldContinue?.() === false) return { deleted, next: from }
+      if (isBefore(from, end) && deleted < limit && shouldContinue?.() === false) return { deleted, next: from }
     }
   } catch (error) {
     // Once keys have been deleted, a failure must not report the outcome `none`.
@@ -85,6 +86,18 @@ export async function deleteRange(
     throw new FlotillaError({ ...error, message, outcome: 'unknown', retryable: false })
   }
   return { deleted }
+}
+
+/** A leader may enlarge a slice of exactly `rangeDeleteKeysMax` keys to the extended limit. */
+function keysMaxFor(left: number): number {
+  if (left >= LIMITS.extendedRangeDeleteKeysMax) return LIMITS.rangeDeleteKeysMax
+  return Math.min(left, LIMITS.rangeDeleteKeysMax - 1)
+}
+
+function unrepeatableLimit(): FlotillaError {
+  const message = 'a range delete with a limit requires an idempotency key'
+  const hint = 'pass a new random key; without one, a repeated request would delete further keys'
+  return new FlotillaError(errorValue('INVALID_ARGUMENT', message, { hint }))
 }
 
 interface Slice {
@@ -96,6 +109,7 @@ async function deleteSlice(
   context: RoutingContext,
   from: Key,
   origin: DeleteOrigin,
+  keysMax: number,
   retry: IdempotentRetry | undefined,
   options: CallOptions,
 ): Promise<Slice> {
@@ -103,7 +117,7 @@ async function deleteSlice(
   const target: CallTarget<'write'> = {
     shard: () => context.cache.locate(from),
     request: (shard) => {
-      const command = sliceCommand(shard.epoch.range, from, isBefore(shard.end, end) ? shard.end : end)
+      const command = sliceCommand(shard.epoch.range, from, isBefore(shard.end, end) ? shard.end : end, keysMax)
       return { ...requestOf(shard, command, retry?.envelope()), withPlace: true, origin }
     },
     // A blind retry would report a wrong count, so without an idempotency key a lost reply has an unknown outcome.
@@ -119,8 +133,13 @@ async function deleteSlice(
   return { deleted: result.deleted, next: result.more ? from : shard.end }
 }
 
-function sliceCommand(rangeEpoch: number, start: Key, end: Key | undefined) {
-  return { kind: 'delete-range', rangeEpoch, start, end, keysMax: LIMITS.rangeDeleteKeysMax } as const
+function sliceCommand(
+  rangeEpoch: number,
+  start: Key,
+  end: Key | undefined,
+  keysMax: number = LIMITS.rangeDeleteKeysMax,
+) {
+  return { kind: 'delete-range', rangeEpoch, start, end, keysMax } as const
 }
 
 /** Undefined stands for the end of the key space. */

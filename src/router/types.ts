@@ -187,6 +187,8 @@ export interface ScanResponse {
   /** Where the next page begins (its `start`, or with `reverse` its `end`); undefined at the end of the range. */
   readonly next: Key | undefined
   readonly stalenessMs: number
+  /** Set if one read of one shard gave the page, which therefore shows a single point in time. */
+  readonly isAtomic?: true
 }
 
 export type CountRequest = Pick<ScanRequest, 'start' | 'end' | 'consistency'>
@@ -205,6 +207,8 @@ export interface DeleteRangeOptions extends WriteCallOptions {
     readonly token?: string
     readonly retryId?: string
   }
+  /** The most keys to delete. It requires `idempotencyKey`, because a repeated request would delete further keys. */
+  readonly limit?: number | undefined
   /** Resumes at the `next` of an earlier call for the same range. */
   readonly from?: Key | undefined
   /**

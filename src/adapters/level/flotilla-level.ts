@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto'
 import { readdir } from 'node:fs/promises'
 import path from 'node:path'
 import {
@@ -258,6 +259,11 @@ export class FlotillaLevel<KDefault = string, VDefault = string> extends Abstrac
     const range = this.#keys.range(options)
     if (limit < 0 || limit === Number.POSITIVE_INFINITY)
       await this.#write((client) => client.deleteRange(withoutEmptyBounds(range)))
+    // A range delete only ascends, and costs more than one batch does.
+    else if (!reverse && limit > LIMITS.batchOpsMax && limit <= LIMITS.rangeDeleteLimitMax)
+      await this.#write((client) =>
+        client.deleteRange({ ...withoutEmptyBounds(range), limit, idempotencyKey: randomUUID() }),
+      )
     else await this.#write((client) => writeParts(client, deletesOf(client, { ...range, reverse, limit })))
   }
 

@@ -1,6 +1,13 @@
 import { AbstractIterator, type AbstractIteratorOptions } from 'abstract-level'
 import { compareBytes, LIMITS, sleep, type Timer } from '../../base/index.ts'
-import type { Client, EntryOf, ScanOptions, Snapshot } from '../../client/index.ts'
+import {
+  type Client,
+  clientScopeOf,
+  type EntryOf,
+  KeyPrefix,
+  type ScanOptions,
+  type Snapshot,
+} from '../../client/index.ts'
 import { FlotillaError } from '../../protocol/index.ts'
 import { awaitedTimers, systemClock } from '../../system/index.ts'
 import { type KeyRange, type KeySpace, rangeBeyond, rangeFrom } from './key-space.ts'
@@ -10,10 +17,15 @@ import { toLevelError } from './level-error.ts'
  * An iterator that reads pages from a snapshot. The snapshot is taken lazily: at the first read, or before the next
  * write through the same database, whichever comes first. It is released at the end of the range or limit, because
  * some packages never close exhausted iterators. A later seek takes a new one.
+ *
+ * No seek can follow `all`, or the entry of an iterator whose limit is 1. These need no snapshot if one read of one shard
+ * gives their whole result.
  */
 
 /** A small first page keeps short lookups fast. */
 const FIRST_PAGE_ITEMS = 32
+/** Without a limit that fits in a page, this many entries are read in the hope that the range has no more. */
+const GUESSED_ITEMS = 100
 /** Keep-alive interval. Stores release idle snapshots, and the application may take long over one page. */
 const TOUCH_MS = LIMITS.pinnedViewIdleMsMax / 3
 /** How long to wait for a free snapshot slot. Most iterators are short-lived. */
@@ -39,14 +51,16 @@ export class RecordIterator<Database> extends AbstractIterator<Database, Uint8Ar
   readonly #source: RecordSource
   readonly #reverse: boolean
   readonly #signal: AbortSignal | undefined
-  #view: Promise<Readable> | undefined
+  #view: Promise<Readable | EntryOf[]> | undefined
   #snapshot: Snapshot | undefined
   #touching: Timer | undefined
   /** Undefined before the first read and after a seek. */
-  #records: AsyncIterator<EntryOf, void> | undefined
+  #records: AsyncIterator<EntryOf, void> | Iterator<EntryOf, void> | undefined
   #range: KeyRange
   /** Unlike `count`, this is also current during `nextv` and `all`. */
   #returned = 0
+  /** Whether the rest is being read by `all`. */
+  #isFinal = false
 
   constructor(db: Database, options: AbstractIteratorOptions<Uint8Array, Uint8Array>, source: RecordSource) {
     super(db, options)
@@ -62,12 +76,26 @@ export class RecordIterator<Database> extends AbstractIterator<Database, Uint8Ar
     await this.#view.catch(() => {})
   }
 
+  /** @internal */
+  async _all(): Promise<[Uint8Array, Uint8Array][]> {
+    this.#isFinal = true
+    const entries: [Uint8Array, Uint8Array][] = []
+    while (this.count + entries.length < this.limit) {
+      const entry = await this._next()
+      if (entry === undefined) break
+      entries.push(entry)
+    }
+    return entries
+  }
+
   /** @internal Called by abstract-level, one call at a time. */
   async _next(): Promise<[Uint8Array, Uint8Array] | undefined> {
     try {
       if (this.#records === undefined) {
-        this.#view ??= this.#openView()
-        this.#records = this.#read(await this.#view, this.#range, this.limit - this.count)
+        const left = this.limit - this.count
+        this.#view ??= this.#isFinal || this.limit === 1 ? this.#readAtOnce(left) : this.#openView()
+        const view = await this.#view
+        this.#records = Array.isArray(view) ? view.values() : this.#read(view, this.#range, left)
       }
       const next = await this.#records.next()
       if (next.done === true || ++this.#returned >= this.limit) await this.#release()
@@ -99,6 +127,23 @@ export class RecordIterator<Database> extends AbstractIterator<Database, Uint8Ar
     await snapshot?.close().catch(() => {})
   }
 
+  /** Returns the remaining entries if one request gives them, and otherwise opens a view. */
+  async #readAtOnce(left: number): Promise<Readable | EntryOf[]> {
+    const { client, hasSnapshots } = this.#source
+    const scope = hasSnapshots ? clientScopeOf(client) : undefined
+    if (scope === undefined) return await this.#openView()
+    const namespace = new KeyPrefix(scope.namespace)
+    const limit = left <= LIMITS.scanPageItemsMax ? left : GUESSED_ITEMS
+    const entries = await scope.scanAtOnce(namespace.range({ ...this.#scanOptions, ...this.#range, limit }))
+    if (entries === undefined || (entries.length === limit && limit < left)) return await this.#openView()
+    this.#source.fixed(this)
+    return entries.map(namespace.strip)
+  }
+
+  get #scanOptions(): ScanOptions {
+    return { reverse: this.#reverse, ...(this.#signal === undefined ? {} : { signal: this.#signal }) }
+  }
+
   async #openView(): Promise<Readable> {
     const { client, range, hasSnapshots } = this.#source
     const { start, end } = range
@@ -122,7 +167,7 @@ export class RecordIterator<Database> extends AbstractIterator<Database, Uint8Ar
   }
 
   async *#read(readable: Readable, range: KeyRange, limit: number): AsyncGenerator<EntryOf, void> {
-    const options = { reverse: this.#reverse, ...(this.#signal === undefined ? {} : { signal: this.#signal }) }
+    const options = this.#scanOptions
     const first = Math.min(limit, FIRST_PAGE_ITEMS)
     let count = 0
     let last: Uint8Array | undefined

@@ -48,7 +48,15 @@ import type { MachineCommand } from '../../protocol/index.ts'
 import type { TxnRequest, WatchRequest } from '../../router/index.ts'
 import type { AdminRequest } from '../admin/index.ts'
 import { clientClosed } from '../arguments.ts'
-import type { Backend, CallContext, CommitOptions, Operation, ScanRange, SnapshotReader } from '../backend.ts'
+import type {
+  Backend,
+  CallContext,
+  CommitOptions,
+  DeletedRange,
+  Operation,
+  ScanRange,
+  SnapshotReader,
+} from '../backend.ts'
 import { BaseClient, type BaseClientOptions } from '../base-client.ts'
 import { withStaleness } from '../entries.ts'
 import type { BatchResult, EntryOf, OwnedBytes, TxnResult, WatchEvent } from '../types.ts'
@@ -247,12 +255,12 @@ export class HttpBackend implements Backend {
     return await this.#sumPages({ method: 'GET', path, isWrite: false }, 'count', call)
   }
 
-  async deleteRange({ start, end }: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<number> {
+  async deleteRange({ start, end, limit }: DeletedRange, call: CallContext): Promise<number> {
     if (end !== undefined && start >= end) return 0
     // The audit log groups the requests of a delete by their id.
     const headers = { 'request-id': randomName() }
     const request = { method: 'DELETE', path: `/kv?${rangeQuery(start, end)}`, headers, isWrite: true }
-    return await this.#sumPages(request, 'deleted', call)
+    return await this.#sumPages(request, 'deleted', call, limit)
   }
 
   async batch(
@@ -345,6 +353,13 @@ export class HttpBackend implements Backend {
     }
   }
 
+  async scanAtOnce(range: ScanRange, call: CallContext): Promise<EntryOf[] | undefined> {
+    const page = { ...range, cursor: null }
+    const { items, next, isAtomic, attachment } = await this.#page<string | AttachedRange>(page, call, true)
+    const isWhole = next === null || items.length === range.limit
+    return isAtomic && isWhole ? items.map((item) => fromJsonItem(item, attachment)) : undefined
+  }
+
   async scanPage(page: PageRequest, call: CallContext): Promise<JsonPage> {
     const { items, next, stalenessMs } = await this.#page<string>(page, call, false)
     return { items, next, stalenessMs }
@@ -354,7 +369,7 @@ export class HttpBackend implements Backend {
     page: PageRequest,
     call: CallContext,
     acceptsBytes: boolean,
-  ): Promise<JsonPage<Field> & { readonly attachment: Uint8Array }> {
+  ): Promise<JsonPage<Field> & { readonly attachment: Uint8Array; readonly isAtomic?: boolean }> {
     const { start, end, reverse, limit, keysOnly, snapshot, cursor } = page
     // In a query, an empty end would mean an unbounded range.
     if (end === '') return { items: [], next: null, stalenessMs: undefined, attachment: EMPTY_BYTES }
@@ -377,6 +392,7 @@ export class HttpBackend implements Backend {
       next: typeof next === 'string' ? next : null,
       stalenessMs: response.headers['flotilla-staleness-ms'],
       attachment: response.attachment,
+      isAtomic: response.json?.atomic === true,
     }
   }
 
@@ -443,11 +459,15 @@ export class HttpBackend implements Backend {
   }
 
   /** Runs a range operation as a series of short requests, so that no timeout depends on the size of the range. */
-  async #sumPages(request: Request, field: 'count' | 'deleted', call: CallContext): Promise<number> {
+  async #sumPages(request: Request, field: 'count' | 'deleted', call: CallContext, limit?: number): Promise<number> {
     let total = 0
     try {
       for (let cursor = ''; ;) {
-        const { response } = await this.#send({ ...request, path: `${request.path}&partial=true${cursor}` }, call)
+        const left = limit === undefined ? '' : `&limit=${limit - total}`
+        const { response } = await this.#send(
+          { ...request, path: `${request.path}&partial=true${left}${cursor}` },
+          call,
+        )
         total += numberOf(response, field, request.isWrite)
         const next = response.json?.next
         if (typeof next !== 'string') return total

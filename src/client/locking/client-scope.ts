@@ -1,7 +1,7 @@
 /** Gives recipes access to the leases and bulk reads of a client, through any number of namespaces. */
 import type { Key } from '../../../shard-map/index.ts'
 import type { ClientWorld } from '../transactions.ts'
-import type { EntryOf, Lock, LockOptions, RequestOptions } from '../types.ts'
+import type { EntryOf, Lock, LockOptions, RequestOptions, ScanOptions } from '../types.ts'
 import type { Locks } from './locks.ts'
 
 export const CLIENT_SCOPE: unique symbol = Symbol.for('flotilla.client')
@@ -12,6 +12,11 @@ export interface ClientScope {
   readonly locks: Locks
   /** Reads up to 1,000 keys, which include any namespace, with their revisions and TTLs. */
   getEntries(keys: readonly Key[], options: RequestOptions): Promise<(Omit<EntryOf, 'key'> | undefined)[]>
+  /**
+   * Scans keys, which include any namespace, with one request. Returns undefined unless that gave the whole result from
+   * a single point in time, as a snapshot would. The limit must be positive.
+   */
+  scanAtOnce(options: ScanOptions): Promise<EntryOf[] | undefined>
   /** Runs an acquisition so that closing a namespace cancels it, or releases its lock. */
   track<Held extends { readonly lock?: Lock }>(
     options: LockOptions,

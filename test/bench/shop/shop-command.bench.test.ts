@@ -8,7 +8,13 @@ import { after, test } from 'node:test'
 import { promisify } from 'node:util'
 import { packageVersion } from '../../../bench/optional-packages.ts'
 import type { Result } from '../../../bench/shop/shop-command.ts'
-import { ChildProcesses, EtcdSystem, FlotillaSystem, MongodbSystem, PostgresSystem } from '../../../bench/systems/index.ts'
+import {
+  ChildProcesses,
+  EtcdSystem,
+  FlotillaSystem,
+  MongodbSystem,
+  PostgresSystem,
+} from '../../../bench/systems/index.ts'
 import { WITH_HOSTS } from '../../support/hosts.ts'
 import { program } from '../../support/places.ts'
 
@@ -18,7 +24,9 @@ chmodSync(directory, 0o711)
 after(() => rmSync(directory, { recursive: true, force: true }))
 
 const children = new ChildProcesses()
-const missing = [FlotillaSystem, EtcdSystem, PostgresSystem, MongodbSystem].flatMap((System) => new System(children).missing() ?? [])
+const missing = [FlotillaSystem, EtcdSystem, PostgresSystem, MongodbSystem].flatMap(
+  (System) => new System(children).missing() ?? [],
+)
 
 function shop(packages: string, ...words: readonly string[]): Promise<{ readonly stdout: string }> {
   const env = { ...process.env, NODE_PATH: packages }
@@ -51,7 +59,9 @@ test('a run measures the default systems without errors, compares them with two 
     results.map(({ system, callers, rounds }) => [system, callers, rounds.map(({ errors }) => errors)]),
     [1, 8].flatMap((callers) => systems.map((system) => [system, callers, [{}]])),
   )
-  const [spread = 0, , , postgres = 0, mongodb = 0] = results.slice(-5).map(({ rounds }) => rounds[0]?.operationsPerSecond)
+  const [spread = 0, , , postgres = 0, mongodb = 0] = results
+    .slice(-5)
+    .map(({ rounds }) => rounds[0]?.operationsPerSecond)
   const row = /^\| Flotilla, three shards +\| +8 \|.*$/m.exec(stdout)?.[0]
   assert.equal(Number(row?.split('|').at(-5))?.toFixed(2), (spread / postgres).toFixed(2))
   assert.equal(Number(row?.split('|').at(-3))?.toFixed(2), (spread / mongodb).toFixed(2))

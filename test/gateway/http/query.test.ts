@@ -18,7 +18,7 @@ test('a misspelt parameter is rejected by name and has no effect', async (t) => 
     ['GET', '/kv?prefx=a', /"prefx"/],
     ['GET', '/kv?prefix=a&_=1700000000000', /"_"/],
     ['DELETE', '/kv?prefix=a&ennd=b', /"ennd"/],
-    ['DELETE', '/kv?prefix=a&limit=1', /"limit"/],
+    ['DELETE', '/kv?prefix=a&reverse=true', /"reverse"/],
     ['POST', '/batch?atomic=true', /"atomic"/],
     ['POST', '/admin/shards/2/split?dryrun=true', /"dryrun"/],
     ['POST', '/admin/rebalance?dry-run=true', /"dry-run"/],

@@ -178,4 +178,20 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     after: '',
     breaks: 'a write that no hint diverted keeps its timeout',
   },
+  {
+    id: 'client: take a page of several shards for a snapshot',
+    area: 'client',
+    file: 'src/router/data-router.ts',
+    before: 'reads === 1 ?',
+    after: 'reads >= 1 ?',
+    breaks: 'a level iterator shows a single point in time',
+  },
+  {
+    id: 'client: let a leader enlarge the last slice of a limited delete',
+    area: 'client',
+    file: 'src/router/range-operations.ts',
+    before: 'LIMITS.rangeDeleteKeysMax - 1)',
+    after: 'LIMITS.rangeDeleteKeysMax)',
+    breaks: 'a range delete keeps its limit',
+  },
 ]

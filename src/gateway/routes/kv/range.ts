@@ -119,7 +119,19 @@ export function rangeRoutes(): RouteDefinition[] {
       checksKeys: true,
       operationId: 'deleteKeys',
       summary: 'Delete a range; requires at least one bound; not atomic across shards',
-      parameters: [...bounds, partial, cursor, idempotencyKey, timeout],
+      parameters: [
+        ...bounds,
+        {
+          in: 'query',
+          name: 'limit',
+          description: 'The most keys that this request deletes, in ascending order; requires Idempotency-Key',
+          schema: z.int().min(1).max(LIMITS.rangeDeleteLimitMax),
+        },
+        partial,
+        cursor,
+        idempotencyKey,
+        timeout,
+      ],
       responses: [
         {
           status: 200,
@@ -196,6 +208,7 @@ export async function deleteKeys(exchange: Exchange): Promise<void> {
   const { query } = exchange
   requireBound(query)
   const { start, end } = rangeOf(query)
+  const limit = query.count('limit', LIMITS.rangeDeleteLimitMax)
   const spaced = warnOfPlus(exchange)
   if (spaced !== undefined) {
     const other = rangeOf(spaced)
@@ -218,6 +231,7 @@ export async function deleteKeys(exchange: Exchange): Promise<void> {
         exchange.callOptions({
           ...options,
           from,
+          limit,
           shouldContinue,
           caller,
         }),
@@ -327,7 +341,7 @@ async function sendPage(exchange: Exchange, listing: Listing, range: KeyRange): 
       revision,
       expiresIn: expiresInSeconds,
     }))
-    await attachment.send(exchange, { items: attached, next })
+    await attachment.send(exchange, { items: attached, next, atomic: page.isAtomic })
     return
   }
   if (bytesOfItems(items) <= STREAMED_FROM_BYTES) {
