@@ -64,7 +64,7 @@ testBothClients('a range delete with a limit', {
     const keys = numbered('k', 2_300)
     await fill(db, keys)
     const { level } = levelOn(db)
-    await level.clear({ gt: keys[0], limit: 1_100 })
+    await level.clear({ gt: 'k00000', limit: 1_100 })
     await level.clear({ reverse: true, limit: 1_100 })
     assert.deepEqual(await keysOf(db), [keys[0], ...keys.slice(1_101, 1_200)])
   },

@@ -100,8 +100,8 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
     ],
     types: ['observe'],
   },
-  /** The `abstract-level` adapter. No other component imports it. */
-  'adapters/level': { uses: ['bundling', 'base', 'protocol', 'system', 'embed'], types: ['client'] },
+  /** The `abstract-level` adapter. Only the benchmarks import it. */
+  'adapters/level': { uses: ['bundling', 'base', 'protocol', 'client', 'system', 'embed'] },
   'adapters/keyv': { uses: ['base', 'client'] },
   'adapters/unstorage': { uses: ['base', 'client'] },
   /** Application helpers built on `Client`. No layer imports them. */
@@ -151,7 +151,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
       'subprocess',
     ],
   },
-  bench: { uses: ['src', 'recipes', 'base', 'storage', 'subprocess'] },
+  bench: { uses: ['src', 'recipes', 'adapters/level', 'base', 'storage', 'subprocess'] },
 }
 
 /**

@@ -1,4 +1,3 @@
-import { randomUUID } from 'node:crypto'
 import { readdir } from 'node:fs/promises'
 import path from 'node:path'
 import {
@@ -13,6 +12,7 @@ import { isBytes, LIMITS, present, utf8Encode } from '../../base/index.ts'
 import type { Client } from '../../client/index.ts'
 import { openStore } from '../../embed/index.ts'
 import { FlotillaError } from '../../protocol/index.ts'
+import { uniqueName } from '../../system/index.ts'
 import { type Bounds, type KeyRange, KeySpace, withoutEmptyBounds } from './key-space.ts'
 import { toLevelError } from './level-error.ts'
 import { RecordIterator } from './record-iterator.ts'
@@ -262,7 +262,7 @@ export class FlotillaLevel<KDefault = string, VDefault = string> extends Abstrac
     // A range delete only ascends, and costs more than one batch does.
     else if (!reverse && limit > LIMITS.batchOpsMax && limit <= LIMITS.rangeDeleteLimitMax)
       await this.#write((client) =>
-        client.deleteRange({ ...withoutEmptyBounds(range), limit, idempotencyKey: randomUUID() }),
+        client.deleteRange({ ...withoutEmptyBounds(range), limit, idempotencyKey: uniqueName() }),
       )
     else await this.#write((client) => writeParts(client, deletesOf(client, { ...range, reverse, limit })))
   }

@@ -315,7 +315,7 @@ test('DELETE /kv removes an explicit range', async (t) => {
     'prefix=&end=z',
     'prefix=c&start=',
     'start=a&end=',
-    'prefix=a&limit=1',
+    'prefix=a&limit=0',
     'prefix=a&cursor=x',
     'start=%',
     'prefix=a&ttl=1',
