@@ -536,6 +536,14 @@ collectionTest(
   },
 )
 
+collectionTest('clear deletes the entries that a record gains before its batch commits', async ({ users, spawn }) => {
+  await users.put('a', user('a'))
+  const operator = spawn()
+  const change = () => users.put('a', user('a', 1))
+  assert.equal(await operator.interleave('txn', change, () => operator.users.clear()), 1)
+  await assertClean(users)
+})
+
 collectionTest(
   "clear leaves a later record's entry to it when it deletes a duplicate",
   async ({ db, users, spawn }) => {
