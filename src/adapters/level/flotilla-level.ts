@@ -12,6 +12,7 @@ import { isBytes, LIMITS, present, utf8Encode } from '../../base/index.ts'
 import type { Client } from '../../client/index.ts'
 import { openStore } from '../../embed/index.ts'
 import { FlotillaError } from '../../protocol/index.ts'
+import { uniqueName } from '../../system/index.ts'
 import { type Bounds, type KeyRange, KeySpace, withoutEmptyBounds } from './key-space.ts'
 import { toLevelError } from './level-error.ts'
 import { RecordIterator } from './record-iterator.ts'
@@ -258,6 +259,11 @@ export class FlotillaLevel<KDefault = string, VDefault = string> extends Abstrac
     const range = this.#keys.range(options)
     if (limit < 0 || limit === Number.POSITIVE_INFINITY)
       await this.#write((client) => client.deleteRange(withoutEmptyBounds(range)))
+    // A range delete only ascends, and costs more than one batch does.
+    else if (!reverse && limit > LIMITS.batchOpsMax && limit <= LIMITS.rangeDeleteLimitMax)
+      await this.#write((client) =>
+        client.deleteRange({ ...withoutEmptyBounds(range), limit, idempotencyKey: uniqueName() }),
+      )
     else await this.#write((client) => writeParts(client, deletesOf(client, { ...range, reverse, limit })))
   }
 
