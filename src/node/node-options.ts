@@ -4,7 +4,7 @@ import type { IsolatedHost, MachineTable } from '../executor/index.ts'
 import type { JsonValue } from '../machine/index.ts'
 import type { PlacementDefaults } from '../placement/index.ts'
 import type { ProcessInfo } from '../protocol/index.ts'
-import type { DiskLimits, KnownRangeLimits } from '../storage/index.ts'
+import type { DiskLimits, RangeCacheLimits } from '../storage/index.ts'
 import type { RaftSettings, StoreOptions } from '../store/index.ts'
 import type { Transport, TransportOptions } from '../transport/index.ts'
 import type { StorageOptions } from './node-storage.ts'
@@ -21,7 +21,7 @@ export interface NodeOptions
   readonly cacheBytes?: number | undefined
   /** See `DataStoreOptions`. */
   readonly runKeysMin?: number
-  readonly knownRangeLimits?: KnownRangeLimits
+  readonly rangeCacheLimits?: RangeCacheLimits
   /** The disk reserve and warning thresholds. Uses the configuration defaults if absent. */
   readonly diskLimits?: DiskLimits
   /** The size of the change history. Uses the configuration default if absent. */

@@ -224,7 +224,7 @@ function openData(
     overlayBytes: options.overlayBytes,
     cacheBytes: options.cacheBytes ?? (memoryBytes === undefined ? undefined : defaultCacheBytes(memoryBytes)),
     runKeysMin: options.runKeysMin,
-    knownRangeLimits: options.knownRangeLimits,
+    rangeCacheLimits: options.rangeCacheLimits,
     clock,
     logger: options.logger,
     ownership: storage.ownership,

@@ -269,7 +269,7 @@ export interface DataReader {
   getMany(keys: readonly DataKey[], bounds?: ReadBounds): Promise<(Uint8Array | undefined)[]>
   /** Returns one page, consistent at the time of the call, in ascending order (descending with `reverse`). */
   scan(options: ScanOptions): Promise<ScanPage>
-  /** Returns the page of `scan` if it is in memory, which takes no copy of a value. It must not have `visit`. */
+  /** Returns the page of `scan` if it is cached and small. It must not have `visit`. */
   peekPage(options: ScanOptions): ScanPage | undefined
   /** Counts at most the page of an ascending `scan` of user keys, and may remember the result. */
   count(options: ScanOptions): Promise<RecordCount>

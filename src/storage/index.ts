@@ -18,11 +18,11 @@
  * | `sampling/`       | Size estimates                                                             |
  * | `raft-snapshots/` | Export, staging and installation of Raft snapshots                         |
  * | `overlay/`        | Applied writes that are not flushed yet, in memory                         |
- * | `cache/`          | Cached records and known ranges                                            |
+ * | `cache/`          | Cached records and ranges                                                  |
  * | `data-store/`     | Composes them into a `DataStore`: opening, reads, flushes and pinned views |
  */
 
-export { EAGER_KNOWN_RANGES, type KnownRangeLimits } from './cache/known-ranges.ts'
+export { EAGER_RANGE_CACHE, type RangeCacheLimits } from './cache/range-cache.ts'
 export { defaultCacheBytes } from './cache/record-cache.ts'
 export { expiryRowsFrom, metadataRowsOf, readExpiryRowKey } from './data-keys.ts'
 export { type DataEngine, type DataStoreOptions, openDataStore } from './data-store/open-data-store.ts'

@@ -13,7 +13,7 @@
  */
 import { lastStartingBy, lowerBound } from '../../base/index.ts'
 import type { DataKey, RecordCount, ScanOptions, ScanPage } from '../data-store.ts'
-import type { Bounds } from './known-range.ts'
+import type { Bounds } from './range-block.ts'
 
 /** A smaller page is read again each time, unless its values are large. */
 const PAGE_KEYS_MIN = 32

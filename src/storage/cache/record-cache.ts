@@ -1,6 +1,7 @@
 /**
  * The record cache (`storage.cacheBytes`). It keeps the records that gets have read from the engine, outside the heap, and
- * is consulted for keys without an unflushed write. Scans, views and Raft snapshots bypass it.
+ * is consulted for keys without an unflushed write. Scans, views and Raft snapshots bypass it. It gives way to the
+ * range cache, which shares its limit.
  *
  * Life cycle of a record:
  * 1. A get misses and offers it. A full cache admits it only if the key has also missed recently (the doorkeeper of
@@ -20,6 +21,7 @@
 import { fnv1a, hashOfKey, type KeyMap } from '../../base/index.ts'
 import { inRange } from '../data-keys.ts'
 import type { DataKey, KeyRange } from '../data-store.ts'
+import { Doorkeeper } from './doorkeeper.ts'
 import { RecordLog } from './record-log.ts'
 
 const CACHE_DEFAULT = { memoryShare: 1 / 4, bytesMax: 512 * 1024 * 1024 }
@@ -32,8 +34,8 @@ const PASSED = { bytes: 1024, perInsertedByte: 4 }
 /** An entry that is not read during this many epochs is discarded. */
 const EPOCHS_MAX = 1024
 const DOORKEEPER_SLOTS_MIN = 64
-/** Multiplying by it scatters integers over 32 bits. */
-const GOLDEN_RATIO = 0x9e3779b1
+/** Bounds the work of one call of `leave`. */
+const LEFT_BYTES_MAX = 256 * 1024
 
 /** The default of `storage.cacheBytes`, given `store.memoryBytes`. */
 export function defaultCacheBytes(memoryBytes: number): number {
@@ -44,9 +46,10 @@ export class RecordCache {
   readonly #log: RecordLog
   readonly #index: RecordIndex
   readonly #bytesMax: number
-  /** Fingerprints of the keys that a full cache has refused. It has about as many slots as the cache has entries. */
-  #doorkeeper = new Uint16Array(0)
-  #collisions = 0
+  /** The part of the limit that the range cache has taken. */
+  #leftBytes = 0
+  /** The keys that a full cache has refused. It has about as many slots as the cache has entries. */
+  readonly #doorkeeper = new Doorkeeper()
   /** The ranges that began the latest epochs, oldest first. */
   readonly #replaced: KeyRange[] = []
   #epoch = 0
@@ -120,6 +123,13 @@ export class RecordCache {
     if (this.#replaced.push({ start, end }) > EPOCHS_MAX) this.#replaced.shift()
   }
 
+  /** Leaves this much of the limit to the range cache. It evicts records, so it must not be called during a write. */
+  leave(bytes: number): void {
+    this.#leftBytes = bytes
+    const excess = this.bytes + bytes - this.#bytesMax
+    if (excess > 0 && bytes > 0) this.#makeRoom(0, Math.min(excess, LEFT_BYTES_MAX))
+  }
+
   /** Returns the address of the key's entry if that is valid, and otherwise ABSENT. */
   #find(key: DataKey): number {
     if (this.#index.size === 0) return ABSENT
@@ -148,34 +158,24 @@ export class RecordCache {
   }
 
   #fits(bytes: number): boolean {
-    return this.bytes + bytes <= this.#bytesMax
+    return this.bytes + bytes <= this.#bytesMax - this.#leftBytes
   }
 
   /** Also records this miss. */
   #hasMissedBefore(key: DataKey): boolean {
-    const slots = Math.max(DOORKEEPER_SLOTS_MIN, this.#index.size)
-    if (slots > 2 * this.#doorkeeper.length || 2 * slots < this.#doorkeeper.length)
-      this.#doorkeeper = new Uint16Array(slots)
-    const hash = fnv1a(key)
-    const slot = hash % this.#doorkeeper.length
-    const fingerprint = (Math.imul(hash, GOLDEN_RATIO) >>> 16) | 1
-    const stored = this.#doorkeeper[slot]
-    if (stored === fingerprint) this.#doorkeeper[slot] = 0
-    // Half of the collisions keep the earlier key. Two keys that take turns would otherwise shut each other out.
-    else if (stored === 0 || Math.imul(++this.#collisions, GOLDEN_RATIO) < 0) this.#doorkeeper[slot] = fingerprint
-    return stored === fingerprint
+    return this.#doorkeeper.hasMissedBefore(fnv1a(key), Math.max(DOORKEEPER_SLOTS_MIN, this.#index.size))
   }
 
   #insert(key: DataKey, record: Uint8Array, bytes: number): void {
-    if (bytes > this.#bytesMax || !this.#makeRoom(bytes)) return
+    if (bytes > this.#bytesMax - this.#leftBytes || !this.#makeRoom(bytes)) return
     const hash = hashOfKey(key)
     this.#index.add(hash, this.#log.append(hash, this.#epoch, key, record))
   }
 
   /** Also compacts a fragmented log, which would otherwise grow to the limit under rewrites of a few records. */
-  #makeRoom(bytes: number): boolean {
+  #makeRoom(bytes: number, freedBytes = bytes): boolean {
     const log = this.#log
-    let budget = PASSED.bytes + PASSED.perInsertedByte * bytes
+    let budget = PASSED.bytes + PASSED.perInsertedByte * freedBytes
     while (budget > 0 && (log.isFragmented || !this.#fits(bytes))) {
       const { head } = log
       budget -= log.sizeOf(head)

@@ -1,5 +1,5 @@
 /**
- * The memory of the record cache: a queue of entries in large buffers ("segments"), which are allocated at the tail and
+ * The memory of a cache: a queue of entries in large buffers ("segments"), which are allocated at the tail and
  * released at the head. An entry's address is its segment's number and its offset, in units of 8 bytes.
  *
  * | offset | size | meaning                                                     |
@@ -10,9 +10,10 @@
  * | 12     | 4    | flags; above bit 8, the length of the record if it follows  |
  * | 16     |      | the key in Latin-1, and then the record unless it is shared |
  *
- * Invariant: no view of a segment leaves this file, because segments are overwritten and reused. A reader gets a copy of a
+ * Invariant: no view of a segment leaves the caches, because segments are overwritten and reused. `recordAt` copies a
  * small record. A large one has a buffer of its own, which never changes, and which readers share so that they take no memory.
  */
+import { latin1Slice } from '../../base/index.ts'
 import { unshared } from './unshared.ts'
 
 const HEADER_BYTES = 16
@@ -130,6 +131,45 @@ export class RecordLog {
     const start = this.#offsetOf(address) + HEADER_BYTES
     for (let i = 0; i < key.length; i++) if (bytes[start + i] !== key.charCodeAt(i)) return false
     return true
+  }
+
+  keyAt(address: number): string {
+    const start = this.#offsetOf(address) + HEADER_BYTES
+    return latin1Slice.call(this.#segmentOf(address).bytes, start, start + (this.#word(address, SIZES) >>> 16))
+  }
+
+  /** Counts the entries whose keys are at most `key`, among the first `size` addresses, which are in key order. */
+  countUpTo(addresses: Uint32Array, size: number, key: string): number {
+    let low = 0
+    // The entries between two others share with the key the shorter of their common prefixes.
+    let [lowCommon, highCommon] = [0, 0]
+    for (let high = size; low < high;) {
+      const middle = (low + high) >>> 1
+      const address = addresses[middle] as number
+      const { bytes, words } = this.#segmentOf(address)
+      const offset = this.#offsetOf(address)
+      const length = (words[(offset >>> 2) + SIZES] as number) >>> 16
+      const shorter = Math.min(length, key.length)
+      const start = offset + HEADER_BYTES
+      let common = Math.min(lowCommon, highCommon)
+      while (common < shorter && bytes[start + common] === key.charCodeAt(common)) common++
+      if (common < shorter ? (bytes[start + common] as number) < key.charCodeAt(common) : length <= key.length) {
+        low = middle + 1
+        lowCommon = common
+      } else {
+        high = middle
+        highCommon = common
+      }
+    }
+    return low
+  }
+
+  /** The record's own memory, for a log whose records are buffers that change in place. Valid until the entry moves. */
+  viewAt(address: number): Buffer {
+    const state = this.#word(address, STATE)
+    if ((state & IS_SHARED) !== 0) return this.#shared.get(address) as Buffer
+    const start = this.#offsetOf(address) + HEADER_BYTES + (this.#word(address, SIZES) >>> 16)
+    return this.#segmentOf(address).bytes.subarray(start, start + (state >>> 8))
   }
 
   recordAt(address: number): Uint8Array {

@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs'
 import path from 'node:path'
 import { type Clock, type Logger, present } from '../../base/index.ts'
-import type { KnownRangeLimits } from '../cache/known-ranges.ts'
+import type { RangeCacheLimits } from '../cache/range-cache.ts'
 import { DAMAGED_BEFORE, type DataStore, DataStoreError } from '../data-store.ts'
 import { tableBytesFor } from '../disk/file-sizes.ts'
 import { ENGINE_DIRECTORIES, EngineFiles } from '../engines/engine-files.ts'
@@ -75,7 +75,7 @@ export interface DataStoreOptions {
   /** The shortest sorted run that the overlay keeps whole. The simulator lowers it, because it has few keys. */
   readonly runKeysMin?: number | undefined
   /** The simulator lowers these too. */
-  readonly knownRangeLimits?: KnownRangeLimits | undefined
+  readonly rangeCacheLimits?: RangeCacheLimits | undefined
   readonly clock: Clock
   readonly logger?: Logger | undefined
   /** Whether the store has ever written to its Raft log. If so, a missing engine means data loss. */
@@ -155,7 +155,7 @@ export async function openDataStore(options: DataStoreOptions): Promise<DataStor
     runner: location.runnerOn(replayed.kv),
     overlayBytesMax: overlayLimit(options),
     cacheBytes: options.cacheBytes ?? CACHE_BYTES_DEFAULT,
-    knownRangeLimits: options.knownRangeLimits,
+    rangeCacheLimits: options.rangeCacheLimits,
     runKeysMin: options.runKeysMin,
     clock,
     pause,

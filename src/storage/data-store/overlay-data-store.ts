@@ -3,7 +3,7 @@
  * and sequences snapshot installation and range deletion so that they survive crashes.
  */
 import { assert, type Clock, EMPTY_BYTES, FLOW } from '../../base/index.ts'
-import type { KnownRangeLimits } from '../cache/known-ranges.ts'
+import type { RangeCacheLimits } from '../cache/range-cache.ts'
 import { belongsTo, expiryOf, expiryRowKey, metadataRowsOf } from '../data-keys.ts'
 import {
   type BulkWork,
@@ -74,7 +74,7 @@ export interface OverlayDataStoreParts extends StoredGroupsParts {
   readonly nextStagingNumber: number
   readonly overlayBytesMax: number
   readonly cacheBytes: number
-  readonly knownRangeLimits: KnownRangeLimits | undefined
+  readonly rangeCacheLimits: RangeCacheLimits | undefined
   readonly runKeysMin: number | undefined
   readonly measureOverlap: (() => Promise<Overlap>) | undefined
   readonly measureMerge: SpaceReclaimerOptions['measureMerge']

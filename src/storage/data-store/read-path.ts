@@ -1,12 +1,12 @@
 /**
- * The read path of the data store. A get tries the overlay, the caches and then the engine. A scan begins with a known
- * range if it can, and then merges the overlay with an engine iterator.
+ * The read path of the data store. A get tries the overlay, the caches and then the engine. A scan begins with cached
+ * ranges if it can, and then merges the overlay with an engine iterator.
  * The data store reports every change, so that the caches stay current.
  */
 import { isMetadataRow } from '../../base/index.ts'
-import { type DirectedScan, RANGE_BYTES_MAX } from '../cache/known-range.ts'
-import { type KnownRangeLimits, KnownRanges, type Observation } from '../cache/known-ranges.ts'
+import type { DirectedScan } from '../cache/followed-scans.ts'
 import { PageCounts } from '../cache/page-counts.ts'
+import { type Observation, RANGE_BYTES_MAX, RangeCache, type RangeCacheLimits } from '../cache/range-cache.ts'
 import { RecordCache } from '../cache/record-cache.ts'
 import { EXPIRY_INDEX, USER_KEYS_END } from '../data-keys.ts'
 import type {
@@ -33,12 +33,15 @@ import {
 } from '../overlay/overlay-scan.ts'
 import type { RangeLedger } from '../space/range-ledger.ts'
 
+/** Bounds the copies of a page that is read without a reservation of memory. */
+const PEEKED_BYTES_MAX = 32 * 1024
+
 interface ReadPathParts {
   readonly kv: KvStore
   readonly overlay: Overlay
   readonly ledger: RangeLedger
   readonly cacheBytes: number
-  readonly knownRangeLimits: KnownRangeLimits | undefined
+  readonly rangeCacheLimits: RangeCacheLimits | undefined
   /** Takes charge of a background read. */
   readonly track: (work: Promise<unknown>) => void
   /** Returns true only if the engine certainly lacks a metadata row. */
@@ -50,7 +53,7 @@ export class ReadPath {
   readonly #kv: KvStore
   readonly #overlay: Overlay
   readonly #records: RecordCache
-  readonly #known: KnownRanges
+  readonly #ranges: RangeCache
   readonly #counts = new PageCounts()
   #isStopped = false
   #hits = 0
@@ -61,8 +64,9 @@ export class ReadPath {
     this.#kv = parts.kv
     this.#overlay = parts.overlay
     this.#records = new RecordCache(parts.cacheBytes)
-    this.#known = new KnownRanges({
-      limits: parts.knownRangeLimits,
+    this.#ranges = new RangeCache({
+      cacheBytes: parts.cacheBytes,
+      limits: parts.rangeCacheLimits,
       storedTombstones: (bounds) => parts.ledger.tombstonesIn(engineRange(bounds)),
       extend: (scan) => {
         if (!this.#isStopped) parts.track(this.#extend(scan))
@@ -71,7 +75,8 @@ export class ReadPath {
   }
 
   get stats(): CacheStats {
-    return { hits: this.#hits, misses: this.#misses, bytes: this.#records.bytes, bytesMax: this.#parts.cacheBytes }
+    const bytes = this.#records.bytes + this.#ranges.bytes
+    return { hits: this.#hits, misses: this.#misses, bytes, bytesMax: this.#parts.cacheBytes }
   }
 
   /** A use is counted if it hits, and protects a cached record from eviction. */
@@ -136,7 +141,7 @@ export class ReadPath {
     return values
   }
 
-  /** Captures the known range and the overlay and opens the iterator synchronously, for a consistent view. */
+  /** Reads the cached ranges, captures the overlay and opens the iterator synchronously, for a consistent view. */
   scan(options: ScanOptions): Promise<ScanPage> {
     const { start, end = USER_KEYS_END } = options
     if (start < end && end <= USER_KEYS_END) return this.#scanRecords({ ...options, end }, false)
@@ -145,12 +150,16 @@ export class ReadPath {
 
   peekPage(options: ScanOptions): ScanPage | undefined {
     const { start, end = USER_KEYS_END, reverse, itemsMax } = options
-    const scan = { start, end, reverse, itemsMax }
-    const known = start < end && end <= USER_KEYS_END ? this.#known.find(scan, false) : undefined
-    if (known === undefined) return undefined
+    if (start >= end || end > USER_KEYS_END) return undefined
+    const cached = this.#ranges.read(
+      { start, end, reverse, itemsMax },
+      Math.min(options.bytesMax, PEEKED_BYTES_MAX),
+      false,
+    )
+    if (cached === undefined) return undefined
     const page = new PageBuilder(options)
-    for (const [key, value] of known.records(scan, reverse)) page.add(key, value)
-    return page.full || (reverse ? known.start <= start : end <= known.end) ? page.finish() : undefined
+    for (const [key, value] of cached.records) page.add(key, value)
+    return page.full || cached.rest === undefined ? page.finish() : undefined
   }
 
   count(options: ScanOptions): Promise<RecordCount> {
@@ -164,19 +173,22 @@ export class ReadPath {
   #scanRecords(options: ScanOptions & DirectedScan, isExtension: boolean): Promise<ScanPage> {
     const { start, end, reverse, itemsMax } = options
     const page = new PageBuilder(options)
-    const known = this.#known.find(options, isExtension)
-    const records = known?.records(options, reverse) ?? []
+    const scan = { start, end, reverse, itemsMax }
+    // The limit of a page of keys or truncated values says little about the records that it needs.
+    const isWhole = !options.keysOnly && options.headBytes === undefined
+    const bytesMax = isWhole ? options.bytesMax : Math.max(options.bytesMax, RANGE_BYTES_MAX)
+    const cached = this.#ranges.read(scan, bytesMax, isExtension)
+    const records = cached?.records ?? []
     let rest = options
-    if (known !== undefined) {
+    if (cached !== undefined) {
       for (const [key, value] of records) page.add(key, value)
-      const beyond = reverse ? { start, end: known.start } : { start: known.end, end }
-      if (page.full || beyond.start >= beyond.end) return Promise.resolve(page.finish())
-      rest = { ...options, ...beyond, itemsMax: itemsMax - records.length }
+      if (page.full || cached.rest === undefined) return Promise.resolve(page.finish())
+      rest = { ...options, start: cached.rest.start, end: cached.rest.end, itemsMax: itemsMax - records.length }
     }
     const slice = this.#capture(rest)
-    const observation = this.#known.observe({ start, end, reverse, itemsMax }, known, slice)
+    const observation = this.#ranges.observe(scan, cached?.followed, slice)
     if (observation === undefined) return this.#merge(slice, rest, page)
-    page.onRecord = (key, value) => this.#known.collect(observation, key, value)
+    page.onRecord = (key, value) => this.#ranges.collect(observation, key, value)
     for (const [key, value] of records) page.onRecord(key, value)
     return this.#mergeObserved(observation, rest, page)
   }
@@ -184,10 +196,11 @@ export class ReadPath {
   async #mergeObserved(observation: Observation, options: ScanOptions, page: PageBuilder): Promise<ScanPage> {
     try {
       const result = await this.#merge(observation.slice, options, page)
-      this.#known.remember(observation, result.more)
+      this.#ranges.remember(observation, result.more)
+      this.#records.leave(this.#ranges.bytes)
       return result
     } catch (error) {
-      this.#known.abandon(observation)
+      this.#ranges.abandon(observation)
       throw error
     }
   }
@@ -212,41 +225,43 @@ export class ReadPath {
 
   /** Must be called right after each write to the overlay, except those of rows that are not records. */
   written(key: DataKey, value: Uint8Array | null): void {
-    this.#known.write(key, value)
+    this.#ranges.write(key, value)
     this.#counts.write(key)
   }
 
   runWritten(run: SortedRun): void {
-    this.#known.writeRun(run)
+    this.#ranges.writeRun(run)
     this.#counts.writeRun(run.keys)
   }
 
   /** Must be called when the overlay drops a group, whose uncovered writes it undoes even outside the group's range. */
   dropped(): void {
-    this.#known.clear()
+    this.#ranges.clear()
     this.#counts.clear()
   }
 
   beforeFlush(): void {
-    this.#known.beforeFlush()
+    this.#ranges.beforeFlush()
   }
 
   /** Must be called in the turn in which the generation leaves the overlay. */
   flushed(generation: OverlayGeneration): void {
     for (const keys of generation.sortedRuns.keys()) this.#records.invalidate(keys)
     for (const part of generation.parts()) this.#records.update(part)
+    this.#records.leave(this.#ranges.bytes)
   }
 
   /** Must be called when an installation or a removal ends. The range is not read while that runs. */
   replaced(range: KeyRange): void {
     this.#records.invalidateRange(range)
-    this.#known.clear()
+    this.#ranges.clear()
     this.#counts.clear()
   }
 
-  /** Gets may have returned an obsolete version of the key, until it was rewritten. */
+  /** Reads may have returned an obsolete version of the key, until it was rewritten. */
   repaired(key: DataKey): void {
     this.#records.invalidate([key])
+    this.#ranges.clear()
     this.#counts.write(key)
   }
 

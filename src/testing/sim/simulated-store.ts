@@ -6,7 +6,7 @@
 import { type EventRecord, type EventSink, silentLogger } from '../../base/index.ts'
 import { composeNode, type Node } from '../../node/index.ts'
 import { PLACEMENT_DEFAULTS, type PlacementDefaults } from '../../placement/index.ts'
-import { EAGER_KNOWN_RANGES, type LogLimits, openSegmentLog } from '../../storage/index.ts'
+import { EAGER_RANGE_CACHE, type LogLimits, openSegmentLog } from '../../storage/index.ts'
 import type { RaftSettings } from '../../store/index.ts'
 import { CONNECTIONS, FrameTransport } from '../../transport/index.ts'
 import { machinesOf } from '../workloads/ticket-machine.ts'
@@ -129,7 +129,7 @@ export class SimulatedStore {
         machines: machinesOf(process.number),
         overlayBytes,
         runKeysMin: 1,
-        ...(process.number % 2 === 0 && { cacheBytes: SCARCE_CACHE_BYTES, knownRangeLimits: EAGER_KNOWN_RANGES }),
+        ...(process.number % 2 === 0 && { cacheBytes: SCARCE_CACHE_BYTES, rangeCacheLimits: EAGER_RANGE_CACHE }),
         ...(watchHistoryBytes !== undefined && { watchHistoryBytes }),
         placement: {
           ...PLACEMENT_DEFAULTS,

@@ -110,7 +110,7 @@ test('small pages reserve less, and a page that is suddenly large is still whole
     )
   }))
 
-test('a page that a known range holds needs no reservation', () =>
+test('a page that a cached range holds needs no reservation', () =>
   withRecords(KEYS, 1, async (cluster) => {
     const { router, client } = cluster
     await Promise.all(KEYS.slice(0, 450).map((key) => client.del(key)))

@@ -6,7 +6,7 @@ const READ_PATH = 'src/storage/data-store/read-path.ts'
 const CACHE = 'src/storage/cache/record-cache.ts'
 const LOG = 'src/storage/cache/record-log.ts'
 const RANGE = 'src/storage/cache/known-range.ts'
-const RANGES = 'src/storage/cache/known-ranges.ts'
+const RANGES = 'src/storage/cache/range-cache.ts'
 
 const EXACT = 'a known range has exactly the live records'
 const LAST_WRITE = 'a read sees the last write'
@@ -151,8 +151,8 @@ const ROWS: readonly Omit<Mutant, 'area'>[] = [
   {
     id: 'remember a scan that failed',
     file: READ_PATH,
-    before: 'this.#known.abandon(observation)',
-    after: 'this.#known.remember(observation, false)',
+    before: 'this.#ranges.abandon(observation)',
+    after: 'this.#ranges.remember(observation, false)',
     breaks: EXACT,
   },
   {
@@ -165,7 +165,7 @@ const ROWS: readonly Omit<Mutant, 'area'>[] = [
   {
     id: 'keep a range that became known during a removal',
     file: READ_PATH,
-    before: 'invalidateRange(range)\n    this.#known.clear()',
+    before: 'invalidateRange(range)\n    this.#ranges.clear()',
     after: 'invalidateRange(range)',
     breaks: EXACT,
   },
@@ -228,8 +228,8 @@ const ROWS: readonly Omit<Mutant, 'area'>[] = [
   {
     id: 'counts: keep a written page',
     file: 'src/storage/data-store/read-path.ts',
-    before: '    this.#known.write(key, value)\n    this.#counts.write(key)\n',
-    after: '    this.#known.write(key, value)\n',
+    before: '    this.#ranges.write(key, value)\n    this.#counts.write(key)\n',
+    after: '    this.#ranges.write(key, value)\n',
     breaks: 'a count includes every earlier write',
   },
   {

@@ -8,7 +8,7 @@ import { expiryOf, metadataRowsOf } from '../../../../src/storage/data-keys.ts'
 import {
   type DataEngine,
   type DataStore,
-  EAGER_KNOWN_RANGES,
+  EAGER_RANGE_CACHE,
   type PinnedData,
   type ScanOptions,
   type SnapshotExport,
@@ -21,7 +21,7 @@ import { EVERYTHING, GROUPS, type Group, Inputs, type Span } from './key-space.t
 
 const OVERLAY_BYTES = 1 << 20
 /** Rounds alternate between small caches that change constantly and the defaults. */
-const SMALL_CACHES = { cacheBytes: 2 << 20, knownRangeLimits: EAGER_KNOWN_RANGES }
+const SMALL_CACHES = { cacheBytes: 2 << 20, rangeCacheLimits: EAGER_RANGE_CACHE }
 const VIEWS_MAX = 4
 const EXPORTS_MAX = 2
 const BACKGROUND_MAX = 8

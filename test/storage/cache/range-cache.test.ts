@@ -1,20 +1,18 @@
-/** Scans over runs of tombstones: what they still read from the engine, and that they never show an outdated record. */
+/** Cached ranges: what scans still read from the engine, and that they never show an outdated record. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { SeededRandom } from '../../../src/base/index.ts'
 import type { DataStoreOptions } from '../../../src/storage/data-store/open-data-store.ts'
 import { MemoryDisk, MemoryKvStore } from '../../../src/storage/engines/memory/index.ts'
-import { type DataStore, DataStoreError, EAGER_KNOWN_RANGES, type ScanOptions } from '../../../src/storage/index.ts'
+import { type DataStore, DataStoreError, type ScanOptions } from '../../../src/storage/index.ts'
 import type { EngineIterator, EngineRange, IterateOptions } from '../../../src/storage/kv-store.ts'
 import { dataKeyOf } from '../../../src/storage/layout.ts'
 import { bytes } from '../../support/bytes.ts'
-import { scaled } from '../../support/scale.ts'
-import { TEST_SEED } from '../../support/seed.ts'
 import { openStore, runOf } from '../../support/storage/data-stores.ts'
 import { checkPage } from '../data-store/stress/checks.ts'
 
 const PAGE = { start: 'q/', end: 'q0', keysOnly: false, itemsMax: 20, bytesMax: 1 << 20 }
+const MiB = 1024 * 1024
 const POSITIONS = 1_000_000
 
 /** A queue whose head is at the origin of its scans, with a model of its records. */
@@ -135,7 +133,7 @@ for (const reverse of [false, true]) {
     queue.put(1_000, 1_005)
     await queue.flush()
     assert.equal(await queue.scan(), undefined)
-    queue.put(1_005, 1_500)
+    queue.put(1_005, 1_161)
     assert.equal(await queue.scan({ itemsMax: 1_000 }), 1_127)
   })
 
@@ -149,7 +147,7 @@ for (const reverse of [false, true]) {
     assert.ok(((await queue.scan()) ?? 8_000) > 6_900)
   })
 
-  test(`${direction}, range deletes extend a known range too`, async (t) => {
+  test(`${direction}, range deletes extend a cached range too`, async (t) => {
     for (const length of [100, 1_000]) {
       const queue = await queueOf(t, reverse, 5_000)
       await queue.scan()
@@ -174,7 +172,7 @@ for (const reverse of [false, true]) {
     assert.equal(await queue.scan(), undefined)
   })
 
-  test(`${direction}, puts, runs and their rollback show in a known range`, async (t) => {
+  test(`${direction}, puts, runs and their rollback show in a cached range`, async (t) => {
     const queue = await queueOf(t, reverse)
     await queue.scan()
     queue.put(5)
@@ -202,7 +200,7 @@ for (const reverse of [false, true]) {
     assert.deepEqual([await queue.scan(), await queue.scan()], [0, undefined])
   })
 
-  test(`${direction}, a scan that too many writes overtake, or that fails, is not remembered`, async (t) => {
+  test(`${direction}, a scan that too many writes overtake, or that fails, is not cached`, async (t) => {
     const queue = await queueOf(t, reverse)
     queue.duringScan = () => {
       queue.put(3_000, 3_017, 'x'.repeat(1 << 20))
@@ -214,7 +212,7 @@ for (const reverse of [false, true]) {
     assert.deepEqual([await queue.scan(), await queue.scan()], [0, undefined])
   })
 
-  test(`${direction}, a removal ends what was known, also of a scan that it overtakes`, async (t) => {
+  test(`${direction}, a removal ends what was cached, also of a scan that it overtakes`, async (t) => {
     for (const when of ['before', 'during', 'across']) {
       const queue = await queueOf(t, reverse)
       const destroy = (): Promise<void> => queue.store.destroyGroup(1, queue.page)
@@ -238,66 +236,89 @@ test('a reversed range moves on before a flush deletes the record at which it co
   assert.equal(await queue.scan(), 1_120)
 })
 
-test('a scan that crosses few tombstones is not remembered', async (t) => {
+/** Scans `count` groups of ten positions, and returns how many of the scans read the engine. */
+async function scanGroups(queue: Queue, from: number, count: number): Promise<number> {
+  const before = queue.iterators.length
+  for (let i = from; i < from + count; i++)
+    await queue.store.scan({ ...queue.page, start: queue.keyAt(10 * i), end: queue.keyAt(10 * i + 10) })
+  return queue.iterators.length - before
+}
+
+/** Repeats `scanGroups` until the doorkeeper has admitted all of them. */
+async function cacheGroups(queue: Queue, from: number, count: number): Promise<void> {
+  for (let pass = 0; (await scanGroups(queue, from, count)) > 0; pass++) assert.ok(pass < 20)
+}
+
+test('a scan that crosses few tombstones is cached when it is repeated', async (t) => {
   const queue = await queueOf(t, false)
-  queue.delete(1_500, 1_510)
-  const start = queue.keyAt(1_495)
-  assert.deepEqual([await queue.scan({ start }), await queue.scan({ start })], [1_495, 1_495])
+  const scan = (): Promise<number | undefined> => queue.scan({ start: queue.keyAt(1_495) })
+  assert.deepEqual([await scan(), await scan(), await scan()], [1_495, 1_495, undefined])
+  queue.put(1_500, 1_501, 'overwritten')
+  assert.equal(await scan(), undefined)
 })
 
-test('the least recently used ranges make room, by number and by size', async (t) => {
-  for (const [count, valueBytes] of [
-    [300, 20],
-    [50, 200_000],
-  ] as const) {
-    const queue = new Queue(t, await open(t, { knownRangeLimits: EAGER_KNOWN_RANGES }), false)
-    const scanAt = (i: number): Promise<number | undefined> =>
-      queue.scan({ start: queue.keyAt(2 * i), end: queue.keyAt(2 * i + 1) })
-    for (let i = 0; i < count; i++) {
-      await scanAt(i)
-      queue.put(2 * i, 2 * i + 1, 'x'.repeat(valueBytes))
-      await scanAt(0)
-    }
-    assert.deepEqual([await scanAt(0), await scanAt(count - 1), await scanAt(1)], [undefined, undefined, 2])
-  }
+test('consecutive pages stay cached together', async (t) => {
+  const queue = await queueOf(t, false)
+  const starts = [queue.keyAt(1_100), `${queue.keyAt(1_119)}\0`, `${queue.keyAt(1_139)}\0`]
+  for (let pass = 0; pass < 4; pass++) for (const start of starts) await queue.scan({ start })
+  for (const start of starts) assert.equal(await queue.scan({ start }), undefined)
 })
 
-test(`overlapping scans agree with a model while writes race with them (TEST_SEED=${TEST_SEED})`, async (t) => {
-  const random = new SeededRandom(TEST_SEED)
-  const store = await open(t, { knownRangeLimits: EAGER_KNOWN_RANGES, runKeysMin: 2 })
-  const keys = ['', ...[...'abcdefg\xff'].flatMap((key) => [key, `${key}\0`, `${key}z`])]
-  const model = new Map<string, Uint8Array>()
-  const running: Promise<unknown>[] = []
-  const drawKey = (): string => keys[random.below(keys.length)] as string
-  const change = (key: string, step: number, deletes: number): string | null => {
-    const value = random.chance(deletes) ? null : `${step}`.padEnd(20)
-    if (value === null) model.delete(key)
-    else model.set(key, bytes(value))
-    return value
+test('without a share of the limit, only scans over tombstones are cached', async (t) => {
+  const queue = new Queue(t, await open(t, { cacheBytes: 0 }), false)
+  queue.put(0, 2_000)
+  queue.delete(0, 1_000)
+  for (let pass = 0; pass < 3; pass++) assert.equal(await scanGroups(queue, 150, 1), 1)
+  assert.deepEqual([await queue.scan(), await queue.scan(), queue.store.cache.bytes], [0, undefined, 0])
+})
+
+test('a long scan adds nothing to the cache, and neither does a repeated one with large pages', async (t) => {
+  const queue = new Queue(t, await open(t), false)
+  queue.put(0, 5_000)
+  await cacheGroups(queue, 0, 1)
+  const { bytes } = queue.store.cache
+  for (const itemsMax of [50, 1_000, 1_000, 1_000])
+    for (let next: ScanOptions | undefined = { ...queue.page, start: queue.keyAt(itemsMax + 7), itemsMax }; next;)
+      next = await checkPage(queue.store, queue.model, next)
+  assert.deepEqual([queue.store.cache.bytes, await scanGroups(queue, 0, 1)], [bytes, 0])
+})
+
+test('a range that is only written is given up', async (t) => {
+  const queue = new Queue(t, await open(t), false)
+  await cacheGroups(queue, 0, 2)
+  for (let i = 0; i < 300; i++) {
+    queue.put(9, 11)
+    await scanGroups(queue, 0, 1)
   }
-  for (let step = 0; step < scaled(10_000); step++) {
-    const deletes = Math.floor(step / 200) % 2 === 0 ? 850 : 400
-    const key = drawKey()
-    if (random.chance(100)) {
-      const run = keys.filter((each) => each >= key).slice(0, random.between(1, 6))
-      const values = run.map((each) => change(each, step, deletes))
-      store.writeRun(1, runOf(run, values))
-    } else if (change(key, step, deletes) === null) store.delete(1, key)
-    else store.put(1, key, model.get(key) as Uint8Array)
-    store.setState(1, bytes('state'))
-    if (random.chance(50)) running.push(store.flush())
-    const range = { start: random.chance(400) ? '' : drawKey(), end: random.chance(400) ? undefined : drawKey() }
-    const limits = { itemsMax: random.between(1, 6), bytesMax: random.between(1, 200) }
-    const options = { ...range, ...limits, reverse: random.chance(500), keysOnly: random.chance(200) }
-    const known = store.peekPage(options)
-    running.push(checkPage(store, model, options))
-    if (known !== undefined) running.push(store.scan(options).then((page) => assert.deepEqual(known, page)))
-    if (random.chance(300)) await Promise.all(running.splice(0))
-    if (random.chance(3)) {
-      const end = drawKey()
-      await Promise.all([...running.splice(0), store.destroyGroup(1, { start: '', end })])
-      for (const each of keys) if (each < end) model.delete(each)
-    }
+  assert.deepEqual([await scanGroups(queue, 0, 1), await scanGroups(queue, 1, 1)], [0, 1])
+})
+
+test('only a small page is copied without a reservation', async (t) => {
+  const queue = await queueOf(t, false)
+  await queue.scan()
+  assert.equal(queue.store.peekPage(queue.page)?.items.length, 20)
+  queue.put(1_000, 1_020, 'x'.repeat(4_000))
+  assert.deepEqual([queue.store.peekPage(queue.page), await queue.scan()], [undefined, undefined])
+})
+
+test('ranges and records share the limit, and ranges in use or over tombstones outlast the others', async (t) => {
+  const queue = new Queue(t, await open(t, { cacheBytes: 8 * MiB }), false)
+  queue.put(0, 1_000)
+  queue.put(1_000, 1_100)
+  queue.put(1_100, 5_000, 'x'.repeat(2_500))
+  await queue.flush()
+  queue.delete(0, 1_000)
+  await queue.flush()
+  await queue.scan()
+  await queue.store.getMany([...queue.model.keys()])
+  assert.ok(queue.store.cache.bytes > 7 * MiB)
+  for (let group = 111; group < 500; group += 2) {
+    await cacheGroups(queue, group, 1)
+    assert.ok(queue.store.cache.bytes <= 8 * MiB)
+    assert.equal(await scanGroups(queue, 111, 1), 0)
   }
-  await Promise.all(running)
+  assert.deepEqual(
+    [await queue.scan(), await scanGroups(queue, 499, 1), await scanGroups(queue, 113, 1)],
+    [undefined, 0, 1],
+  )
 })
