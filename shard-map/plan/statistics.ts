@@ -109,8 +109,9 @@ export interface PlanSettings {
     readonly opsPerSecond: number
     /**
      * A busy shard is not split if its leader's store is not hot and the shard has at most this fraction of that
-     * store's ideal load. Such shards are already small enough to balance, and more shards would reduce batching. If
-     * omitted, every busy shard is split.
+     * store's ideal load. Such shards are already small enough to balance, and more shards would reduce batching. Nor
+     * is it split if no other store has room for `sideShareMin` of its load.
+     * If omitted, every busy shard is split.
      */
     readonly sparedStoreShare?: number
     /** The minimum fraction of requests that each side of a load split must receive. */

@@ -212,7 +212,7 @@ const storage = z.strictObject({
   ),
   cacheBytes: setting(
     optional(size(0, LIMITS.cacheBytesMax)),
-    'memory limit of the [record cache](../operations/deployment.md#the-record-cache), which fills on demand; 0 disables it, and the maximum is 16GiB. Defaults to a quarter of `store.memoryBytes`, up to 512MiB',
+    'memory limit of the [record cache](../operations/deployment.md#the-record-cache), which also holds scanned ranges and fills on demand; 0 disables it, and the maximum is 16GiB. Defaults to a quarter of `store.memoryBytes`, up to 512MiB',
   ),
   scrubBytesPerSecond: setting(
     size(0, 1024 * GiB),

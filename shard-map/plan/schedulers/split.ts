@@ -1,6 +1,9 @@
 /**
  * The split scheduler. A large shard is split at its midpoint by size, and a busy shard at the median of its sampled
  * request keys. Load on a single key cannot be divided and is reported as `single-hot-key`.
+ *
+ * A split adds no capacity, so by default a busy shard is split only if another store can take a part of its load. The samples
+ * offer only keys at which the smaller side outweighs the transactions that would span both (`src/store/replica/key-sampler.ts`).
  */
 import { shardCovers } from '../../map.ts'
 import type { Key, Shard } from '../../types.ts'
@@ -65,6 +68,12 @@ export function splitPlan(planning: Planning, entry: IndexedShard): Plan {
     const message = `shard ${shard.id} is busy, but its store is not hot and it has only ${Math.round(share * 100)} % of a store's share of the load, so a split would not improve balance`
     return refusePlan('nothing-to-do', message, { ...numbers, storeShare: share })
   }
+  // Less than a side suffices, because the sides can be split again.
+  const shedOps = Math.round(ops * settings.split.sideShareMin)
+  if (settings.split.sparedStoreShare !== undefined && !canShed(planning, entry, shedOps)) {
+    const message = `shard ${shard.id} is busy, but no other store has room for ${shedOps} of its operations per second, so a split would gain nothing`
+    return refusePlan('no-target', message, { ...numbers, shedOpsPerSecond: shedOps })
+  }
   const reason = `${ops} operations per second reach the split threshold of ${settings.split.opsPerSecond}`
   return splitAt(
     index,
@@ -81,6 +90,12 @@ function exemptShare(planning: Planning, { leader, ops }: IndexedShard): number 
   const share = ops / planning.heat.ideal(leader, 'ops')
   const isHot = planning.heat.excess(leader, 'ops') > 0 && planning.hasHeatLasted(leader)
   return share <= sparedStoreShare && !isHot ? share : undefined
+}
+
+/** Whether another store could take this much of the shard's load, and still be clearly less loaded than its leader. */
+function canShed({ index, heat }: Planning, { leader }: IndexedShard, ops: number): boolean {
+  if (leader === undefined) return false
+  return [...index.stores()].some((store) => store !== leader && heat.relativeHeadroom(store, 'ops', leader) >= ops)
 }
 
 /** Builds a split operator. Rejects keys outside the shard, and any split once the map has reached its size limit. */

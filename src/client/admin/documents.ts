@@ -3,7 +3,10 @@
  * types do not depend on zod; a test checks them against the gateway's schemas.
  */
 
-/** In keys or units of 4 KiB. Null if the store is unreachable or the shard has no leader. */
+/**
+ * In operations: one for each request, written key, 12 read keys or 4 KiB. Null if the store is unreachable or the shard
+ * has no leader.
+ */
 interface Load {
   readonly readsPerSecond: number | null
   readonly writesPerSecond: number | null

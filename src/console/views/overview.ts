@@ -150,7 +150,7 @@ class Overview implements Page {
         'Reads',
         stores === undefined ? '–' : rate(reads),
         scope,
-        sparkline(readings.of('reads'), this.#nowMs, 'Reads per second, in keys or units of 4 KiB'),
+        sparkline(readings.of('reads'), this.#nowMs, 'Reads per second, in units of up to 12 keys or 4 KiB'),
       ),
       figure(
         'Writes',

@@ -13,8 +13,8 @@ export interface InProcessOptions {
   /** The initial shard count. Defaults to 1 for `openStore` and 8 for `createCluster`. */
   readonly shards?: number
   /**
-   * Whether large or busy shards split automatically. Defaults to true. Transactions work across shards either way, but
-   * those within one shard avoid two-phase commit.
+   * Whether shards split automatically when they are large, or busy while another store has room. Defaults to true.
+   * Transactions work across shards either way, but those within one shard avoid two-phase commit.
    */
   readonly splits?: boolean
   /** Defaults to the engine of an existing directory, and otherwise to `classic-level`. */

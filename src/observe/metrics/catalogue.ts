@@ -52,9 +52,12 @@ export const METRICS = {
   raft_applied_index: gauges('raft', 'Highest index applied', 'none', ['group']),
   raft_log_length: gauges('raft', 'Entries kept in the log of the replica', 'entries', ['group']),
   flotilla_shard_size_bytes: gauges('storage', 'Estimated size of the shard', 'bytes', ['group']),
-  flotilla_shard_reads_per_second: gauges('client', 'Reads served by this replica, in keys or units of 4 KiB', 'none', [
-    'group',
-  ]),
+  flotilla_shard_reads_per_second: gauges(
+    'client',
+    'Reads served by this replica, in units of up to 12 keys or 4 KiB',
+    'none',
+    ['group'],
+  ),
   flotilla_shard_writes_per_second: gauges(
     'client',
     'Writes applied by this replica, in keys or units of 4 KiB',
@@ -89,8 +92,8 @@ export const METRICS = {
     'storage',
     'Lookups of keys that went to the storage engine, including absent keys',
   ),
-  storage_cache_bytes: gauge('storage', 'Memory in use by the record cache', 'bytes'),
-  storage_cache_limit_bytes: gauge('storage', 'Memory limit of the record cache', 'bytes'),
+  storage_cache_bytes: gauge('storage', 'Memory in use by cached records and ranges', 'bytes'),
+  storage_cache_limit_bytes: gauge('storage', 'Memory limit of cached records and ranges', 'bytes'),
   storage_flush_duration_seconds: histogram('storage', 'Latency of flushes to the storage engine'),
   storage_data_bytes: gauge('storage', 'Estimated size of all shards on this store', 'bytes'),
   storage_disk_capacity_bytes: gauge('storage', 'Capacity of the data disk', 'bytes'),

@@ -72,7 +72,7 @@ export const PLACEMENT_SETTINGS = {
     default: PLAN_SETTINGS_DEFAULT.split.opsPerSecond,
     dynamic: true,
     meaning:
-      'load above which a shard is split, counting each key or each 4 KiB of a request. Unless set explicitly, it applies only if a split helps to balance the load',
+      'load above which a shard is split, in [operations](../operations/scaling.md#how-shards-split-merge-and-move). Unless set explicitly, it applies only if another store can take a part of the load',
   },
   mergeBytes: {
     name: 'placement.merge.bytes',

@@ -204,7 +204,7 @@ export class RangeCache {
     for (const observation of this.#observations)
       if (inRange(key, observation.scan)) this.#note(observation, key, value)
     if (this.#table.size === 0) return
-    const position = this.#table.lastStartingBy(key)
+    const position = this.#table.mayContain(key) ? this.#table.lastStartingBy(key) : -1
     if (this.#table.endsAfter(position, key)) this.#writeAt(position, key, value)
     else if (value !== null) return
     if (value === null) this.#followed.deleted(key)

@@ -4,6 +4,7 @@
  *
  * A position or a block is valid only until the next `splice` or `trim`.
  */
+import { USER_KEYS_END } from '../data-keys.ts'
 import type { DataKey } from '../data-store.ts'
 import { RangeBlock } from './range-block.ts'
 import { RecordLog } from './record-log.ts'
@@ -20,6 +21,9 @@ export class RangeTable {
   readonly #bytesMax: number
   #addresses = new Uint32Array(0)
   #size = 0
+  /** No range has ever reached beyond these keys. */
+  #start = USER_KEYS_END
+  #end = ''
 
   constructor(bytesMax: number) {
     this.#log = new RecordLog(bytesMax)
@@ -32,6 +36,11 @@ export class RangeTable {
 
   get bytes(): number {
     return this.#log.bytes + INDEX_BYTES * this.#size
+  }
+
+  /** Rules out many keys faster than a search. */
+  mayContain(key: DataKey): boolean {
+    return key < this.#end && key >= this.#start
   }
 
   /** Returns the position of the last range that starts at or before `key`, or -1 if there is none. */
@@ -59,6 +68,10 @@ export class RangeTable {
     const added = blocks
       .filter(({ start, bytes }) => log.weigh(start, bytes) <= this.#bytesMax)
       .map(({ start, bytes }) => log.append(0, 0, start, bytes))
+    for (const { start, end } of blocks) {
+      if (start < this.#start) this.#start = start
+      if (end > this.#end) this.#end = end
+    }
     let uses = 0
     for (const address of this.#addresses.subarray(from, to)) {
       uses = Math.max(uses, log.usesOf(address))

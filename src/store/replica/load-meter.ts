@@ -3,15 +3,19 @@ import type { Random } from '../../base/index.ts'
 import { commandFootprint, type Footprint, type KvRecord, type KvResult } from '../../machine/index.ts'
 import type { Load } from '../../protocol/index.ts'
 import { KeySampler, type SampleKind } from './key-sampler.ts'
+import { PagingReaders, type Scan } from './paging-readers.ts'
 
 /**
  * Measures a shard's read and write rates as exponential moving averages over about ten seconds, and samples its keys
  * while it is busy. Recording a request only updates counters; the store calls `roll` about once per second.
  *
- * The unit is the operation. A request counts one for each key or one for each `OPERATION_BYTES`, whichever is more.
+ * The unit is the operation, which costs about as much as a get of one key. A request counts one for each written key or
+ * each `READ_KEYS_PER_OPERATION`, or one for each `OPERATION_BYTES`, whichever is more.
  */
 
 const OPERATION_BYTES = 4096
+/** Measured in CPU time: a further key of a scan costs 1/12 of a get, and one of a batched get 1/15. */
+const READ_KEYS_PER_OPERATION = 12
 /** Covers the pacer's delay between the admission of ingested records and their write. */
 const INGEST_MS = 5_000
 const SMOOTHING_MS = 5_000
@@ -47,6 +51,7 @@ export class SamplingThreshold {
 
 export class LoadMeter {
   readonly #random: Random
+  readonly #paging = new PagingReaders()
   #reads = 0
   #followerReads = 0
   #writes = 0
@@ -85,22 +90,28 @@ export class LoadMeter {
     this.#ingestMs = INGEST_MS
   }
 
-  /** Returns the operations of this read. `followerReads` are those of the follower reads that were reported with it. */
+  /**
+   * Returns the operations that a follower reports for this read: none for a paging reader, which the leader could not
+   * recognise. `followerReads` are those of the follower reads that were reported with it.
+   */
   read(keys: readonly Key[], followerReads = 0, records?: readonly (KvRecord | undefined)[]): number {
     let bytes = 0
     if (records !== undefined) for (const record of records) bytes += record?.value.length ?? 0
-    const operations = operationsOf(keys.length, bytes)
+    const operations = operationsOfRead(keys.length, bytes)
+    const isPaging = this.#paging.read(operations)
     const due = this.#countRead(operations, followerReads)
-    if (due > 0) this.#sample(due, 'read', footprintOfRead(keys, records))
-    return operations
+    if (due > 0) this.#sample(due, isPaging ? 'paging' : 'read', footprintOfRead(keys, records))
+    return isPaging ? 0 : operations
   }
 
-  /** Like `read`, for a page of `bytes`. An empty page is attributed to `start`. */
-  scanned(start: Key, items: Footprint['items'], bytes: number, followerReads = 0): number {
-    const operations = operationsOf(items.length, bytes)
+  /** Like `read`, for a page of `bytes`. An empty page is attributed to the scan's start. */
+  scanned(scan: Scan, items: Footprint['items'], bytes: number, followerReads = 0): number {
+    const operations = operationsOfRead(items.length, bytes)
+    const isPaging = this.#paging.scanned(scan, items, operations)
     const due = this.#countRead(operations, followerReads)
-    if (due > 0) this.#sample(due, 'scan', { items: items.length === 0 ? [{ key: start }] : items })
-    return operations
+    if (due > 0)
+      this.#sample(due, isPaging ? 'paging' : 'scan', { items: items.length === 0 ? [{ key: scan.start }] : items })
+    return isPaging ? 0 : operations
   }
 
   wrote(command: Uint8Array, result: KvResult): void {
@@ -208,6 +219,10 @@ export class LoadMeter {
 
 function operationsOf(keys: number, bytes: number): number {
   return Math.max(1, keys, Math.floor(bytes / OPERATION_BYTES))
+}
+
+function operationsOfRead(keys: number, bytes: number): number {
+  return operationsOf(Math.ceil(keys / READ_KEYS_PER_OPERATION), bytes)
 }
 
 /**

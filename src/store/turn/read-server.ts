@@ -305,7 +305,7 @@ export class ReadServer {
     }
     const locked = replica.machine.locks?.within(range, 'read') ?? []
     const deliver = ({ count, last }: RecordCount): void => {
-      replica.load.scanned(range.start, [], 0, request.voucher?.unseen)
+      replica.load.scanned(options, [], 0, request.voucher?.unseen)
       // The router continues after the only item, and counts it.
       const items = last === undefined ? [] : [{ key: last, value: EMPTY_BYTES, revision: 0 }]
       const page = { items, more: last !== undefined }
@@ -415,7 +415,7 @@ export class ReadServer {
     }
     const locked = replica.machine.locks?.within({ start, end }, 'read') ?? []
     const deliver = (page: ScanPage, bytes: number): void => {
-      countFollowerRead(replica, call, replica.load.scanned(start, page.items, bytes, unseen))
+      countFollowerRead(replica, call, replica.load.scanned(whole, page.items, bytes, unseen))
       const conflict = locked.find(({ key }) => isOnPage(key, page, reverse))
       respond(page, conflict)
     }
@@ -465,7 +465,7 @@ function readIfPresent(record: Uint8Array | null | undefined): KvRecord | undefi
 
 /** A follower reports the load of its linearizable reads to the leader. */
 function countFollowerRead(replica: Replica, { request }: Call, operations: number): void {
-  if (operations > 1 && !replica.isLeader && 'consistency' in request && request.consistency === 'linearizable')
+  if (operations !== 1 && !replica.isLeader && 'consistency' in request && request.consistency === 'linearizable')
     replica.followerReads.served(operations)
 }
 

@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { HEAT_STEP_MS } from '../../../src/placement/heat/heat-history.ts'
 import { PLACEMENT_DEFAULTS } from '../../../src/placement/settings/table.ts'
 import type { Load } from '../../../src/protocol/index.ts'
+import { Queue } from '../../../src/recipes/index.ts'
 import { delay } from '../../../tools/dev/cluster/poll.ts'
 import { ask } from '../../support/cluster/admin.ts'
 import { TestCluster } from '../../support/cluster/test-cluster.ts'
@@ -24,11 +25,17 @@ async function scan({ client }: TestCluster, prefix: string): Promise<void> {
   for await (const { value } of client.scan({ prefix })) assert.equal(value.length, 1)
 }
 
+/** Rounds a rate to tens, or from 50 to hundreds. */
+function magnitude(rate: number): number {
+  const step = rate < 50 ? 10 : 100
+  return step * Math.round(rate / step)
+}
+
 async function eachSecond(seconds: number, send: (second: number) => readonly Promise<unknown>[]): Promise<void> {
   for (let second = 0; second < seconds; second++) await Promise.all([delay(1_000), ...send(second)])
 }
 
-test('each kind of request counts its keys or bytes, and ingestion only its commands', () =>
+test('each kind of request counts its cost, and ingestion only its commands', () =>
   TestCluster.with({ placement: { schedulers: [] } }, async (cluster) => {
     const { client } = cluster
     const shards = await cluster.split(2, 'b', 'c', 'd', 'e', 'f', 'g')
@@ -46,16 +53,17 @@ test('each kind of request counts its keys or bytes, and ingestion only its comm
       client.batch([...putsOf('e'), ...putsOf('f')], { atomic: true }),
       ingest(cluster, 'g'),
     ])
-    const hundreds = async (): Promise<string[]> => {
+    // 100 keys are 9 operations if they are read, and 100 if they are written.
+    const rates = async (): Promise<string[]> => {
       const hot = await ask<{ shards: (Load & { shard: number })[] }>(cluster, { what: 'hot' })
       return shards.map(({ id }) => {
         const { readsPerSecond = 0, writesPerSecond = 0 } = hot.shards.find(({ shard }) => shard === id) ?? {}
-        return `r${Math.round(readsPerSecond / 100)} w${Math.round(writesPerSecond / 100)}`
+        return `r${magnitude(readsPerSecond)} w${magnitude(writesPerSecond)}`
       })
     }
-    assert.deepEqual(await hundreds(), ['r1 w1', 'r1 w1', 'r0 w1', 'r1 w0', 'r0 w1', 'r0 w1', 'r0 w0'])
+    assert.deepEqual(await rates(), ['r10 w100', 'r10 w100', 'r0 w100', 'r100 w0', 'r0 w100', 'r0 w100', 'r0 w0'])
     await eachSecond(15, () => [client.batch(putsOf('g'))])
-    assert.equal((await hundreds()).at(-1), 'r0 w1', 'batches count again after the ingestion')
+    assert.equal((await rates()).at(-1), 'r0 w100', 'batches count again after the ingestion')
   }))
 
 test('batches split their shard unless their keys ascend, which the heat map still locates', () => {
@@ -78,5 +86,29 @@ test('batches split their shard unless their keys ascend, which the heat map sti
     await delay(15_000)
     const { buckets } = await ask<{ buckets: string[] }>(cluster, { what: 'heat-map' })
     assert.ok(buckets.filter((start) => start > 'b').length >= 16, buckets.join())
+  })
+})
+
+test('paging through records or jobs splits nothing, while as much load on independent keys does', () => {
+  const defaults = { ...PLACEMENT_DEFAULTS, splitOpsPerSecond: 15 }
+  return TestCluster.with({ placement: { schedulers: ['split'], defaults } }, async (cluster) => {
+    const { client, router } = cluster
+    const keys = Array.from({ length: 300 }, (_, i) => `q/items/${String(i + 1).padStart(16, '0')}`)
+    const put = { kind: 'put', value: new Uint8Array(1), condition: { kind: 'none' } } as const
+    await router.ingest(
+      keys.map((key) => ({ ...put, key })),
+      {},
+    )
+    const shards = (): number => cluster.store('s1').map.map.shards.length
+    const rate = async (): Promise<number> => (await cluster.leader(2)).load.rates.readsPerSecond
+    for (const list of [() => client.scan({ prefix: 'q/items/' }), () => new Queue(client, 'q').jobs()]) {
+      await eachSecond(12, () => [
+        Array.fromAsync<unknown>(list()).then(({ length }) => assert.equal(length, keys.length)),
+      ])
+      assert.ok((await rate()) > 20)
+      assert.equal(shards(), 1)
+    }
+    await eachSecond(12, (second) => keys.filter((_, i) => i % 10 === second % 2).map((key) => client.get(key)))
+    assert.ok(shards() > 1)
   })
 })

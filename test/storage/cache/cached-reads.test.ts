@@ -96,13 +96,16 @@ test('a cached record stays cached when it is overwritten', async (t) => {
   assert.equal(text(store.peek('a')), 'new')
 })
 
-test('the repair of a split key removes its cached record', async (t) => {
+test('the repair of a split key removes its cached record and range', async (t) => {
   const store = await storeWithA(t)
   const started = t.mock.method(Losses.prototype, 'start', () => {})
   store.watchLosses({ lost: () => true, found() {}, finished() {} })
   await readA(store)
+  const page = { ...OF_A, reverse: false, keysOnly: false, itemsMax: 9, bytesMax: 99 }
+  for (let i = 0; i < 2; i++) await store.scan(page)
+  assert.equal(store.peekPage(page)?.items.length, 1)
   await (started.mock.calls[0]?.this as Losses | undefined)?.repairSplitKeys([engineKey('a')])
-  assert.equal(store.peek('a'), undefined)
+  assert.deepEqual([store.peek('a'), store.peekPage(page)], [undefined, undefined])
 })
 
 test('scans, views and moves of other ranges leave the cache as it is', async (t) => {

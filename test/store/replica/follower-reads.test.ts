@@ -84,7 +84,7 @@ test('follower reads count towards the load of the shard, but not of the leaderâ
   assert.ok((meter.sampler?.size ?? 0) > 64, 'its key is sampled as often as it was read')
 })
 
-test('a follower reports every key that it served to the leader', async () => {
+test('a follower reports the cost of the reads that it served to the leader', async () => {
   await TestCluster.with({ placement: { schedulers: [] } }, async (cluster) => {
     const { shard, client } = await atFollower(cluster)
     const { load } = await cluster.leader(shard)
@@ -95,7 +95,7 @@ test('a follower reports every key that it served to the leader', async () => {
       await client.getMany(keys)
       await delay(1_000)
     }
-    assert.ok(load.servedHere.readsPerSecond < 10)
-    assert.equal(Math.round(load.rates.readsPerSecond / 100), 1)
+    assert.ok(load.servedHere.readsPerSecond < 3)
+    assert.equal(Math.round(load.rates.readsPerSecond / 10), 1)
   })
 })

@@ -219,7 +219,7 @@ test('empty scans and range deletes are sampled by start key, batches by a rando
   const range = encodeKvCommand({ kind: 'delete-range', rangeEpoch: 1, start: 'm', end: undefined, keysMax: 5 })
   for (let second = 0; second < 10; second++) {
     for (let i = 0; i < 10; i++) {
-      meter.scanned('s', [], 0)
+      meter.scanned({ start: 's', end: undefined, reverse: false }, [], 0)
       meter.wrote(range, { kind: 'delete-range', deleted: 5, more: false })
       meter.read(['x', 'y', 'z'])
       meter.wrote(new Uint8Array([9, 9]), { kind: 'malformed', reason: '' })
@@ -280,7 +280,7 @@ test('an overloaded store with late timers reports its actual rate', () => {
 
 test('keys are sampled in proportion to their operations, across and within requests', () => {
   const meter = new LoadMeter(new SeededRandom(1))
-  const batch = Array.from({ length: 500 }, (_, i) => `a${i}`)
+  const batch = Array.from({ length: 6_000 }, (_, i) => `a${i}`)
   const large = { revision: 1, value: new Uint8Array(250 * 4096) }
   for (let second = 0; second < 30; second++) {
     for (let i = 0; i < 2; i++) meter.read(batch)
@@ -290,6 +290,30 @@ test('keys are sampled in proportion to their operations, across and within requ
   }
   const thirds = meter.sampler?.divided(['b', 'c', 'd']).map(({ size }) => Math.round(size / (256 / 3)))
   assert.deepEqual(thirds, [1, 1, 1, 0])
+})
+
+test('a few paging readers yield no split key, and many do', () => {
+  const cutOf = (readers: number, reverse: boolean): string => {
+    const meter = new LoadMeter(new SeededRandom(readers))
+    for (let page = 0; page < 3_000; page++) {
+      // Each reader passes its own 1,000 keys again and again, and looks up those of each page.
+      const [reader, step] = [page % readers, Math.floor(page / readers) % 10]
+      const from = 1_000 * reader + 100 * (reverse ? 9 - step : step)
+      const keys = Array.from({ length: 100 }, (_, i) => name(from + i))
+      const range = reverse
+        ? { start: '', end: name(from + 100) + (step === 0 ? '-' : '') }
+        : { start: step === 0 ? name(from) : `${name(from - 1)}\0`, end: undefined }
+      const items = (reverse ? keys.toReversed() : keys).map((key) => ({ key }))
+      meter.scanned({ ...range, reverse }, items, 0)
+      meter.read(keys)
+      if (page % 100 === 99) meter.roll(1_000)
+    }
+    assert.equal(Math.round(meter.rates.readsPerSecond / 100), 18)
+    const middle = middleOfLoad(SHARD, meter.sampler?.stableParts() ?? [], PLAN_SETTINGS_DEFAULT)
+    return middle.ok ? 'split' : middle.code
+  }
+  for (const reverse of [false, true])
+    assert.deepEqual([cutOf(1, reverse), cutOf(3, reverse), cutOf(8, reverse)], ['no-samples', 'no-samples', 'split'])
 })
 
 test('sequential keys yield no split key, except between two sequences', () => {

@@ -5,10 +5,10 @@ const DATA_STORE = 'src/storage/data-store/overlay-data-store.ts'
 const READ_PATH = 'src/storage/data-store/read-path.ts'
 const CACHE = 'src/storage/cache/record-cache.ts'
 const LOG = 'src/storage/cache/record-log.ts'
-const RANGE = 'src/storage/cache/known-range.ts'
+const RANGE = 'src/storage/cache/range-block.ts'
 const RANGES = 'src/storage/cache/range-cache.ts'
 
-const EXACT = 'a known range has exactly the live records'
+const EXACT = 'a cached range has exactly the live records'
 const LAST_WRITE = 'a read sees the last write'
 const WHOLE_RANGE = 'a snapshot replaces all of its range'
 
@@ -100,31 +100,31 @@ const ROWS: readonly Omit<Mutant, 'area'>[] = [
     breaks: 'reading many keys once does not displace the working set',
   },
   {
-    id: 'keep a put from the known ranges',
+    id: 'keep a put from the cached ranges',
     file: DATA_STORE,
     before: 'this.#reads.written(key, value)',
     after: '',
     breaks: EXACT,
   },
   {
-    id: 'keep a delete from the known ranges',
+    id: 'keep a delete from the cached ranges',
     file: DATA_STORE,
     before: 'this.#reads.written(key, null)',
     after: '',
     breaks: EXACT,
   },
   {
-    id: 'keep a run from the known ranges',
+    id: 'keep a run from the cached ranges',
     file: RANGES,
-    before: 'range.write(keys[i] as DataKey, valueAt(i))',
-    after: 'void 0',
+    before: 'this.#writeAt(position, key, valueAt(i++))',
+    after: 'i++',
     breaks: EXACT,
   },
   {
     id: 'ignore the writes during an observed scan',
     file: RANGES,
-    before: 'for (const [key, value] of writes) range.write(key, value)',
-    after: 'void writes',
+    before: 'if (inRange(key, block)) block = this.#apply(block, key, value)',
+    after: 'if (inRange(key, block)) continue',
     breaks: EXACT,
   },
   {
@@ -156,38 +156,38 @@ const ROWS: readonly Omit<Mutant, 'area'>[] = [
     breaks: EXACT,
   },
   {
-    id: 'keep known ranges when writes are undone',
+    id: 'keep cached ranges when writes are undone',
     file: DATA_STORE,
     before: 'this.#reads.dropped()',
     after: '',
     breaks: EXACT,
   },
   {
-    id: 'keep a range that became known during a removal',
+    id: 'keep a range that was cached during a removal',
     file: READ_PATH,
     before: 'invalidateRange(range)\n    this.#ranges.clear()',
     after: 'invalidateRange(range)',
     breaks: EXACT,
   },
   {
-    id: 'know a range beyond the page of its scan',
+    id: 'cache a range beyond the page of its scan',
     file: RANGES,
-    before: 'if (more || hasMoreRecords)',
-    after: 'if (hasMoreRecords)',
+    before: 'more || hasMoreRecords ?',
+    after: 'hasMoreRecords ?',
     breaks: EXACT,
   },
   {
-    id: 'know a range beyond the collected records',
+    id: 'cache a range beyond the collected records',
     file: RANGES,
-    before: 'if (more || hasMoreRecords)',
-    after: 'if (more)',
+    before: 'more || hasMoreRecords ?',
+    after: 'more ?',
     breaks: EXACT,
   },
   {
-    id: 'drop a known record without shrinking its range',
+    id: 'drop a cached record without shrinking its range',
     file: RANGE,
-    before: '      this.endAt(this.#keys[this.#last] as DataKey)\n',
-    after: '',
+    before: 'RangeBlock.#empty(bounds, this.reverse,',
+    after: 'RangeBlock.#empty(extraBytes === 0 ? { start: bounds.start, end: this.end } : bounds, this.reverse,',
     breaks: EXACT,
   },
   {
@@ -198,32 +198,81 @@ const ROWS: readonly Omit<Mutant, 'area'>[] = [
     breaks: EXACT,
   },
   {
-    id: 'collect truncated values for a known range',
+    id: 'collect truncated values for a cached range',
     file: 'src/storage/overlay/overlay-scan.ts',
     before: 'this.onRecord?.(key, value)',
     after: 'this.onRecord?.(key, this.#kept(value))',
     breaks: EXACT,
   },
   {
-    id: 'end a peeked page with its known range',
+    id: 'end a peeked page with its cached range',
     file: READ_PATH,
-    before: '(reverse ? known.start <= start : end <= known.end)',
-    after: 'true',
+    before: 'page.full || cached.rest === undefined ?',
+    after: 'true ?',
     breaks: EXACT,
   },
   {
-    id: 'let known ranges overlap',
+    id: 'let cached ranges overlap',
     file: RANGES,
-    before: 'other.part({ start: other.start, end: start })',
-    after: 'other',
+    before: 'first.part({ start: first.start, end: start })',
+    after: 'first.part(first)',
     breaks: EXACT,
   },
   {
-    id: 'absorb a known range without its records',
+    id: 'absorb a cached range without its records',
     file: RANGES,
-    before: ' && above[0].size === 0',
-    after: '',
+    before: 'above?.isEmpty === true',
+    after: 'above !== undefined',
     breaks: EXACT,
+  },
+  {
+    id: 'keep cached ranges when a key is repaired',
+    file: READ_PATH,
+    before: 'invalidate([key])\n    this.#ranges.clear()',
+    after: 'invalidate([key])',
+    breaks: EXACT,
+  },
+  {
+    id: 'keep a range that writes no longer reach',
+    file: RANGES,
+    before: 'if (written !== block) this.#table',
+    after: 'if (written !== block && !isGivenUp) this.#table',
+    breaks: EXACT,
+  },
+  {
+    id: 'skip the records that a cached part left out',
+    file: RANGES,
+    before: 'isWhole ? block : boundsUpTo(rest, reverse, lastKeyOf(records))',
+    after: 'block',
+    breaks: EXACT,
+  },
+  {
+    id: 'hand out the memory of a cached range',
+    file: RANGE,
+    before: 'take([key, value])',
+    after: 'take([key, this.bytes.subarray(valueOffset, valueOffset + value.length)])',
+    breaks: EXACT,
+  },
+  {
+    id: 'keep the address of a range that has moved',
+    file: 'src/storage/cache/range-table.ts',
+    before: 'this.#addresses[position] = log.requeueHead()',
+    after: 'log.requeueHead()',
+    breaks: EXACT,
+  },
+  {
+    id: 'cache every page of a long scan',
+    file: RANGES,
+    before: 'previous === undefined && this.#hasMissedBefore(scan)',
+    after: 'previous === undefined',
+    breaks: 'a long scan displaces nothing',
+  },
+  {
+    id: 'let ranges exceed the limit of the cache',
+    file: CACHE,
+    before: 'this.#leftBytes = bytes',
+    after: 'this.#leftBytes = 0',
+    breaks: 'ranges and records share one limit',
   },
   {
     id: 'counts: keep a written page',

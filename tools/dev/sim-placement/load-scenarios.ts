@@ -11,6 +11,8 @@ const MERGING = { merge: { ...PLAN_SETTINGS_DEFAULT.merge, afterSplitMs: COOLDOW
 const MERGE_ROUNDS = 150
 const BATCH_KEYS = 500
 const BATCHES_PER_ROUND = 10
+/** Each counts as one operation. */
+const RECORD = { revision: 1, value: new Uint8Array(4096) }
 const WARM_UP_ROUNDS = 5
 
 /** These keys sort after the start of every synthetic shard, so the last one receives them. */
@@ -50,10 +52,10 @@ const mergesAfterOneCooldown: Invariant = (cluster) => ({
 export const LOAD_SCENARIOS: readonly Scenario[] = [
   {
     name: 'batched-load',
-    description: 'one small shard receives ten batches of 500 keys per second',
+    description: 'one small shard receives ten batches of 500 large values per second',
     sizes: 'even',
     shape: { stores: 5, shards: 5 },
-    settings: MERGING,
+    settings: { ...MERGING, split: { ...PLAN_SETTINGS_DEFAULT.split, sparedStoreShare: 0.5 } },
     mayMoveAgain: true,
     disturb: (cluster, _, random) => sendBatches(cluster, random, () => BUSY_KEYS),
     invariants: [neverMergesBusyKeys, spreadsBusyKeys],
@@ -105,7 +107,12 @@ function sendBatches(cluster: ModelCluster, random: SeededRandom, nextBatch: () 
       const meter = meters.get(shard.id) as LoadMeter
       for (const batch of batches) {
         const keys = batch.filter((key) => shardCovers(shard, key))
-        if (keys.length > 0) meter.read(keys)
+        if (keys.length > 0)
+          meter.read(
+            keys,
+            0,
+            keys.map(() => RECORD),
+          )
       }
       meter.roll(ROUND_MS)
       cluster.put(shard, { ...statistics, ...meter.rates, keySamples: meter.sampler?.stableParts() ?? [] })

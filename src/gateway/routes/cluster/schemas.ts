@@ -4,7 +4,9 @@ import { encoding } from '../../openapi/common-schemas.ts'
 
 const load = z
   .object({ readsPerSecond: z.number().nullable(), writesPerSecond: z.number().nullable() })
-  .describe('In keys or units of 4 KiB. Null if the store is unreachable or the shard has no leader.')
+  .describe(
+    'In operations: one for each request, written key, 12 read keys or 4 KiB. Null if the store is unreachable or the shard has no leader.',
+  )
   .meta({ id: 'Load' })
 
 export const store = z

@@ -208,12 +208,29 @@ test('the exemption from load splits excludes hot stores and shards with a large
   const told = explainShard(even.index, 2, { nowMs: 10_000_000, round: 0 })
   assert.match(told?.find(({ scheduler }) => scheduler === 'split')?.reason ?? '', /only 38 % of a store's share/)
   assert.deepEqual(cut(cluster(stores(3), busy('11112233'), { split })), [2, 3, 4, 5])
-  assert.deepEqual(cut(cluster(stores(3), busy('11122233', { 7: 5000 }), { split })), [9])
+  assert.deepEqual(cut(cluster(stores(3), busy('11122233', { 7: 5000 }), { split })), [], 'the others have no room')
+  assert.deepEqual(cut(cluster(stores(3), busy('11122233', { 7: 12_000 }), { split })), [8, 9])
   assert.equal(
     cut(cluster(stores(6), busy('11122233'), { split })).length,
     8,
     'additional stores require smaller shards',
   )
+})
+
+test('by default, a busy shard is split only if another store can take a part of its load', () => {
+  const split = { ...PLAN_SETTINGS_DEFAULT.split, sparedStoreShare: 0.5 }
+  const keySamples = [1, 2].map((n) => ({ key: `k0000${n}`, hits: 50 }))
+  const busy = (on: string) => [{ on, statistics: { readsPerSecond: 50_000, keySamples } }]
+  const decision = (model: ReturnType<typeof cluster>) => {
+    const told = explainShard(model.index, 2, { nowMs: 10_000_000, round: 0 })
+    const { action, numbers } = told?.find(({ scheduler }) => scheduler === 'split') ?? assert.fail()
+    return action === null ? numbers.shedOpsPerSecond : 'split'
+  }
+  assert.equal(decision(cluster(stores(3), busy('s1 s2 s3'), { split })), 'split')
+  assert.equal(decision(cluster(stores(1), busy('s1'), { split, replicas: 1 })), 10_000)
+  assert.equal(decision(cluster(stores(1), busy('s1'), { replicas: 1 })), 'split', 'an explicit rate applies anyway')
+  const unfit = stores(3).map((store, i) => (i === 0 ? store : { ...store, weight: 0 }))
+  assert.equal(decision(cluster(unfit, busy('s1 s2 s3'), { split })), 10_000)
 })
 
 test('a shard with tentative statistics is not merged with either neighbour', () => {
