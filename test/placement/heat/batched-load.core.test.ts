@@ -102,9 +102,7 @@ test('paging through records or jobs splits nothing, while as much load on indep
     const shards = (): number => cluster.store('s1').map.map.shards.length
     const rate = async (): Promise<number> => (await cluster.leader(2)).load.rates.readsPerSecond
     for (const list of [() => client.scan({ prefix: 'q/items/' }), () => new Queue(client, 'q').jobs({ limit: 300 })]) {
-      await eachSecond(12, () => [
-        Array.fromAsync<unknown>(list()).then(({ length }) => assert.ok(length >= 300)),
-      ])
+      await eachSecond(12, () => [Array.fromAsync<unknown>(list()).then(({ length }) => assert.ok(length >= 300))])
       assert.ok((await rate()) > 20, `${await rate()} operations per second`)
       assert.equal(shards(), 1)
     }
