@@ -93,8 +93,10 @@ test('small pages reserve less, and a page that is suddenly large is still whole
   withRecords(KEYS.slice(0, 30), 1, async (cluster) => {
     const { router, client } = cluster
     const reserved = reservations(t, cluster)
+    let scans = 10
     const scan = async (itemsMax = 20): Promise<number[]> => {
-      assert.equal((await router.scan({ ...SCAN, itemsMax }, {})).items.length, itemsMax)
+      // A scan from the same key would be cached.
+      assert.equal((await router.scan({ ...SCAN, start: `k0${scans++}`, itemsMax }, {})).items.length, itemsMax)
       return reserved.splice(0).map((bytes) => bytes / MiB)
     }
     assert.deepEqual([await scan(1), await scan()], [[3], [6]])
@@ -105,7 +107,7 @@ test('small pages reserve less, and a page that is suddenly large is still whole
     assert.deepEqual([await scan(), await scan()], [[2.25, 6], [6]])
     assert.deepEqual(
       mock.calls.map((call) => call.arguments[0].start),
-      ['k', 'k', 'k'],
+      ['k027', 'k027', 'k028'],
       'each page is from one point in time',
     )
   }))
