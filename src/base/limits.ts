@@ -37,6 +37,8 @@ export const LIMITS = {
   scanPageItemsMax: 1000,
   scanPageItemsDefault: 100,
   scanPageBytesMax: 4 * MiB,
+  /** One get has room for the targets of these entries, and the guard. */
+  lookupEntriesMax: 999,
   /** The highest revision floor. It leaves half of the safe integers for writes, which cannot exhaust them. */
   raisedRevisionMax: 2 ** 52,
   /** Keys removed by one range-delete entry. Keeps applying short and deterministic. */

@@ -4,7 +4,7 @@ import type { Key } from '../../shard-map/index.ts'
 import type { KvOperation } from '../machine/index.ts'
 import type { OperationName } from '../protocol/coordination/index.ts'
 import type { Consistency, MachineCommand } from '../protocol/index.ts'
-import type { TxnRequest, WatchRequest, WriteCallOptions } from '../router/index.ts'
+import type { LookupRequest, LookupResponse, TxnRequest, WatchRequest, WriteCallOptions } from '../router/index.ts'
 import type { AdminRequest } from './admin/index.ts'
 import type { BatchResult, EntryOf, OwnedBytes, TxnResult, WatchEvent } from './types.ts'
 
@@ -35,6 +35,7 @@ export interface Reader {
   getMany(keys: readonly Key[], call: CallContext): Promise<(OwnedBytes | undefined)[]>
   /** Fetches each page on demand. */
   scan(range: ScanRange, call: CallContext): AsyncIterable<readonly EntryOf[]>
+  lookUp(request: LookupRequest, call: CallContext): Promise<LookupResponse>
   close(): Promise<void>
 }
 

@@ -266,6 +266,8 @@ export class BaseClient implements Client {
       locks: this.#locks,
       getEntries: async (keys, options) =>
         await this.#send('read', this.#begin('getMany', options), (backend, own) => backend.getEntries(keys, own)),
+      lookUp: async (request, options = {}) =>
+        await this.#send('read', this.#begin('getMany', options), (backend, own) => backend.lookUp(request, own)),
       track: (options, acquire) => acquire(options),
     }
   }
@@ -353,7 +355,10 @@ export class BaseClient implements Client {
       scan: (options = {}) => scan(reader, options, () => begin('scan', options)),
       close,
     }
-    return withViews(range, basic, { owner: this.#world })
+    return withViews(range, basic, {
+      owner: this.#world,
+      lookUp: async (request, options = {}) => await reader.lookUp(request, begin('getMany', options)),
+    })
   }
 
   #begin(name: Call, options: ReadOptions & RepeatableOptions, takesKey = false): CallContext {

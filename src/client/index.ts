@@ -9,14 +9,14 @@ export type {
   ShardStatus,
   StoreStatus,
 } from './admin/index.ts'
-export { invalid, invalidArgument, toBytes, toKey, toList, toRange, toValue } from './arguments.ts'
+export { invalid, invalidArgument, isPrintableAscii, toBytes, toKey, toList, toRange, toValue } from './arguments.ts'
 export type { Backend, CallContext, Operation } from './backend.ts'
 export { checkOptions } from './check-options.ts'
 export { openHttpClient, toGatewayUrls } from './http/connect.ts'
 export { base64, bytesOf } from './http/documents.ts'
 export { type BulkResult, HttpBackend, HttpClient, type PageRequest } from './http/http-client.ts'
 export { problemError, responseError } from './http/requests.ts'
-export { type CommitHooks, leaseOf, snapshotScopeOf, TX_SCOPE, txScopeOf } from './internals.ts'
+export { type CommitHooks, type LookUp, leaseOf, snapshotScopeOf, TX_SCOPE, txScopeOf } from './internals.ts'
 export { type ClientScope, clientScopeOf } from './locking/client-scope.ts'
 export { defineMachine, toJsonText } from './machines.ts'
 export { rejectUnknownFields, throwIfAborted, toCallOptions } from './options.ts'

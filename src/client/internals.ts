@@ -3,8 +3,9 @@
  * application may load several copies of this package.
  */
 import { FlotillaError } from '../protocol/error-api/index.ts'
+import type { LookupRequest, LookupResponse } from '../router/index.ts'
 import { invalidArgument } from './arguments.ts'
-import type { Bytes, Lock, RequestOptions, Snapshot, Tx } from './types.ts'
+import type { Bytes, Lock, ReadOptions, RequestOptions, Snapshot, Tx } from './types.ts'
 
 export const LEASE: unique symbol = Symbol.for('flotilla.lease')
 export const TX_SCOPE: unique symbol = Symbol.for('flotilla.tx')
@@ -28,12 +29,16 @@ export interface TxScope {
   readonly hooks?: CommitHooks | undefined
 }
 
+/** See `Router.lookUp`. The keys include any namespace, and the values of the result must not be modified. */
+export type LookUp = (request: LookupRequest, options?: ReadOptions) => Promise<LookupResponse>
+
 export interface SnapshotScope {
   readonly namespace: Uint8Array
   /** The snapshot without any namespace or codec. */
   readonly root: Snapshot
   /** The `ClientWorld` of the client that took it. */
   readonly owner: object | undefined
+  readonly lookUp: LookUp
 }
 
 /** The transaction without any namespace. */

@@ -9,6 +9,8 @@ import type {
   BatchItemResponse,
   FollowingRouter,
   GetResponse,
+  LookupRequest,
+  LookupResponse,
   Router,
   ScanRequest,
   ScanResponse,
@@ -214,6 +216,11 @@ class RouterBackend implements Backend {
     )
   }
 
+  lookUp(request: LookupRequest, call: CallContext): Promise<LookupResponse> {
+    const { consistency } = call
+    return this.#call('scan', call, (options) => this.#router.lookUp(request, { ...options, consistency }), unchanged)
+  }
+
   async snapshot(bounds: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<SnapshotReader> {
     const snapshot = await this.#call('snapshot', call, () => this.#router.snapshot(bounds, call.limits), unchanged)
     return {
@@ -223,6 +230,7 @@ class RouterBackend implements Backend {
         pages(range, false, (page) =>
           this.#call('snapshot.scan', own, () => snapshot.scan(page, own.limits), unchanged),
         ),
+      lookUp: (request, own) => this.#call('snapshot.scan', own, () => snapshot.lookUp(request, own.limits), unchanged),
       close: () => snapshot.close(),
     }
   }

@@ -19,6 +19,7 @@ import { commit } from './commit.ts'
 import { coordinate } from './coordinate.ts'
 import { Execution } from './execute.ts'
 import { IdempotentRetry } from './idempotent-retry.ts'
+import { lookUp } from './look-up.ts'
 import { raiseRevisions } from './raise-revisions.ts'
 import { countPage, deleteRange, usagePage } from './range-operations.ts'
 import { BarrierRounds } from './read-snapshots/barrier-rounds.ts'
@@ -42,6 +43,8 @@ import type {
   DeleteRangeOptions,
   DeleteRangeResponse,
   GetResponse,
+  LookupRequest,
+  LookupResponse,
   PositionConsistency,
   RouterStats,
   ScanRequest,
@@ -317,6 +320,24 @@ export class DataRouter implements StoreRouter {
       if (items.length >= request.itemsMax || bytes >= LIMITS.scanPageBytesMax)
         return { items, next: request.reverse ? end : start, stalenessMs }
     }
+  }
+
+  lookUp(
+    request: LookupRequest,
+    options: CallOptions & { readonly consistency: Consistency },
+  ): Promise<LookupResponse> {
+    const context = this.#context
+    const { consistency } = options
+    const deadlineMs = deadlineOf(context, options)
+    return withReservation(context, options, (reserved) =>
+      lookUp(
+        {
+          scan: (page) => this.#scan({ ...page, consistency }, reserved),
+          getMany: (keys) => this.#getMany(keys, until(context, reserved, deadlineMs), consistency),
+        },
+        request,
+      ),
+    )
   }
 
   count(request: CountRequest, options: CallOptions): Promise<CountResponse> {

@@ -189,6 +189,29 @@ export interface ScanResponse {
   readonly stalenessMs: number
 }
 
+/** See `look-up.ts`. */
+export interface LookupRequest extends Pick<ScanRequest, 'start' | 'end' | 'reverse' | 'itemsMax'> {
+  /** The prefix that turns the value of an entry into the key of its target. */
+  readonly targets: Key
+  /** A further key, which is read with the targets. */
+  readonly guard: Key
+  /** Receives the keys of the guard and the targets before they are read, and throws to prevent that. */
+  readonly admit?: (keys: readonly Key[]) => void
+}
+
+export interface LookupEntry {
+  readonly key: Key
+  /** The entry's value, with one character per byte. Empty if that cannot complete a key. */
+  readonly name: Key
+  /** The value of the key that it names. */
+  readonly target: Uint8Array | undefined
+}
+
+export interface LookupResponse extends Pick<ScanResponse, 'next'> {
+  readonly entries: readonly LookupEntry[]
+  readonly guard: Uint8Array | undefined
+}
+
 export type CountRequest = Pick<ScanRequest, 'start' | 'end' | 'consistency'>
 
 export interface CountResponse {
@@ -316,6 +339,7 @@ export interface Snapshot {
   /** Rejects with SNAPSHOT_LOST if one of its stores has restarted or released it. */
   getMany(keys: readonly Key[], options: CallOptions): Promise<(Found | undefined)[]>
   scan(request: SnapshotScan, options: CallOptions): Promise<ScanResponse>
+  lookUp(request: LookupRequest, options: CallOptions): Promise<LookupResponse>
   /** Returns the first chunk of a range, which may be empty. */
   chunk(request: ChunkRequest, options: CallOptions): Promise<ChunkResponse>
   /**
@@ -374,6 +398,8 @@ export interface Router {
    */
   coordinate(name: OperationName, target: Key, fields: object, options: CoordinateOptions): Promise<object>
   scan(request: ScanRequest, options: CallOptions): Promise<ScanResponse>
+  /** Scans a page of index entries, and gets the keys that they name. */
+  lookUp(request: LookupRequest, options: CallOptions & { readonly consistency: Consistency }): Promise<LookupResponse>
   /**
    * Without `initial`, a `progress` event signals that the watch is established and will see all later writes. An idle
    * watch gets another at least every 10 s. Fails with WATCH_COMPACTED if the history after `from` is gone, and throws

@@ -2,8 +2,8 @@
 
 import { bytesToLatin1, inThisRealm, latin1ToBytes, utf8Encode } from '../../base/index.ts'
 import type { KvOperation } from '../../machine/index.ts'
-import type { AttachedRange } from '../../protocol/calls/index.ts'
-import type { TxnRequest } from '../../router/index.ts'
+import type { AttachedRange, WireLookup } from '../../protocol/calls/index.ts'
+import type { LookupEntry, LookupResponse, TxnRequest } from '../../router/index.ts'
 import { isPrintableAscii } from '../arguments.ts'
 import type { BatchResult, EntryOf, OwnedBytes } from '../types.ts'
 import { problemError } from './requests.ts'
@@ -87,6 +87,23 @@ export function fromJsonItem(item: JsonItem<string | AttachedRange>, attachment:
     revision: item.revision,
     ...(item.expiresIn === undefined ? {} : { expiresIn: item.expiresIn }),
   }
+}
+
+/** Returns undefined if the response was cut short, which a proxy that speaks HTTP/1.0 does not reveal. */
+export function fromWireLookup(wire: WireLookup, attachment: Uint8Array): LookupResponse | undefined {
+  if ((wire.next ?? wire.guard ?? wire.text)[1] !== attachment.length) return undefined
+  const text = bytesToLatin1(attachment.subarray(...wire.text))
+  const entries: LookupEntry[] = []
+  for (let i = 0, at = 0; i < wire.entries.length; i += 4) {
+    const nameAt = at + (wire.entries[i] as number)
+    const end = nameAt + (wire.entries[i + 1] as number)
+    const from = wire.entries[i + 2] as number
+    const target = from < 0 ? undefined : attachment.subarray(from, wire.entries[i + 3])
+    entries.push({ key: text.slice(at, nameAt), name: text.slice(nameAt, end), target })
+    at = end
+  }
+  const guard = wire.guard && attachment.subarray(...wire.guard)
+  return { entries, guard, next: wire.next && bytesToLatin1(attachment.subarray(...wire.next)) }
 }
 
 /** The result of one operation. */

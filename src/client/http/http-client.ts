@@ -35,7 +35,7 @@
 import type { Key } from '../../../shard-map/index.ts'
 import { EMPTY_BYTES, LIMITS, latin1ToBytes, parseTraceParent, present, utf8Encode } from '../../base/index.ts'
 import type { KvCondition, KvOperation } from '../../machine/index.ts'
-import { type AttachedRange, turnParameter } from '../../protocol/calls/index.ts'
+import { type AttachedRange, turnParameter, type WireLookup } from '../../protocol/calls/index.ts'
 import {
   hasValue,
   isQuery,
@@ -45,7 +45,7 @@ import {
 } from '../../protocol/coordination/index.ts'
 import { type ErrorValue, FlotillaError } from '../../protocol/error-api/index.ts'
 import type { MachineCommand } from '../../protocol/index.ts'
-import type { TxnRequest, WatchRequest } from '../../router/index.ts'
+import type { LookupRequest, LookupResponse, TxnRequest, WatchRequest } from '../../router/index.ts'
 import type { AdminRequest } from '../admin/index.ts'
 import { clientClosed } from '../arguments.ts'
 import type { Backend, CallContext, CommitOptions, Operation, ScanRange, SnapshotReader } from '../backend.ts'
@@ -57,6 +57,7 @@ import { type CallRequest, CallSender } from './calls/index.ts'
 import {
   fromJsonItem,
   fromJsonResult,
+  fromWireLookup,
   type JsonItem,
   type JsonResult,
   toJsonOperation,
@@ -380,12 +381,28 @@ export class HttpBackend implements Backend {
     }
   }
 
+  async lookUp(request: LookupRequest, call: CallContext, snapshot?: string): Promise<LookupResponse> {
+    const { start, end, reverse, itemsMax, targets, guard } = request
+    let path = `/kv?limit=${itemsMax}&${rangeQuery(start, end)}&targets=${percent(targets)}&guard=${percent(guard)}`
+    if (reverse) path += '&reverse=true'
+    if (snapshot !== undefined) path += `&snapshot=${snapshot}`
+    else if (call.consistency === 'stale') path += '&consistency=stale'
+    const routingKey = snapshot === undefined ? start : undefined
+    const { response } = await this.#send({ method: 'GET', path, isWrite: false }, call, routingKey)
+    const page = Array.isArray(response.json?.entries)
+      ? fromWireLookup(response.json as unknown as WireLookup, response.attachment)
+      : undefined
+    if (page === undefined) throw responseError(response, false)
+    return page
+  }
+
   async snapshot(range: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<SnapshotReader> {
     const { id } = await this.openSnapshot(range, call)
     return {
       id,
       getMany: (keys, own) => this.getMany(keys, own, id),
       scan: (part, own) => this.scan(part, own, id),
+      lookUp: (request, own) => this.lookUp(request, own, id),
       close: () => this.closeSnapshot(id, { ...call, limits: {} }),
     }
   }

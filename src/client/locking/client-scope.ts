@@ -1,5 +1,6 @@
 /** Gives recipes access to the leases and bulk reads of a client, through any number of namespaces. */
 import type { Key } from '../../../shard-map/index.ts'
+import type { LookUp } from '../internals.ts'
 import type { ClientWorld } from '../transactions.ts'
 import type { EntryOf, Lock, LockOptions, RequestOptions } from '../types.ts'
 import type { Locks } from './locks.ts'
@@ -12,6 +13,7 @@ export interface ClientScope {
   readonly locks: Locks
   /** Reads up to 1,000 keys, which include any namespace, with their revisions and TTLs. */
   getEntries(keys: readonly Key[], options: RequestOptions): Promise<(Omit<EntryOf, 'key'> | undefined)[]>
+  readonly lookUp: LookUp
   /** Runs an acquisition so that closing a namespace cancels it, or releases its lock. */
   track<Held extends { readonly lock?: Lock }>(
     options: LockOptions,

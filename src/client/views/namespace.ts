@@ -43,6 +43,10 @@ export function createNamespace(parent: Client, execute: Execute, name: Bytes): 
         outer && {
           ...outer,
           namespace: new KeyPrefix(outer.namespace).join(prefix.bytes, 'a namespace'),
+          lookUp: async (...call) => {
+            scope.checkOpen()
+            return await outer.lookUp(...call)
+          },
           track: (options, acquire) => scope.track(options, (linked) => outer.track(linked, acquire)),
         }
       )

@@ -112,7 +112,7 @@ function isRead(method: keyof Router, request: unknown): boolean {
   const areGets = (operations: readonly KvOperation[]): boolean => operations.every(({ kind }) => kind === 'get')
   if (method === 'batch') return areGets(request as KvOperation[])
   if (method === 'txn') return areGets((request as TxnRequest).whenTrue) && areGets((request as TxnRequest).whenFalse)
-  return ['get', 'getMany', 'scan', 'count'].includes(method)
+  return ['get', 'getMany', 'scan', 'lookUp', 'count'].includes(method)
 }
 
 function pageTooLarge(): FlotillaError {

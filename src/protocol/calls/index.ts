@@ -37,6 +37,17 @@ export const ATTACHED_HEAD_BYTES = 5
 /** The place of a key or value in an attachment. */
 export type AttachedRange = readonly [start: number, end: number]
 
+/** The JSON of the response to `GET /kv` with `targets`, which has an attachment on every route. */
+export interface WireLookup {
+  /** Four numbers per entry: the lengths of its key and its name, and the range of its target, or twice -1. */
+  readonly entries: readonly number[]
+  /** The key and the name of each entry, in turn. */
+  readonly text: AttachedRange
+  readonly guard: AttachedRange | undefined
+  /** The bound at which the next page begins. */
+  readonly next: AttachedRange | undefined
+}
+
 /** According to the gateway of `store`, `leader` leads the keys in `[start, end)`. Keys have one character per byte. */
 export type LeaderHint = Readonly<{ store: string; leader: string; start: string; end: string | undefined }>
 

@@ -45,9 +45,10 @@ import { REQUEST_OPTIONS, rejectArguments } from '../coordination.ts'
 import { migrate, putMany } from './bulk.ts'
 import { Catalog } from './definition.ts'
 import { build, check, clear, dropIndex } from './maintenance.ts'
-import { count, find, list, QUERY_FIELDS, type Reader, type Source, scan, skipsInvalid, sourceOf } from './queries.ts'
+import { count, find, list, QUERY_FIELDS, type Reader, scan, skipsInvalid } from './queries.ts'
 import type { Query } from './query-range.ts'
 import { isUnreadable, Records } from './records.ts'
+import { type Source, snapshotSource, sourceOf } from './sources.ts'
 import type {
   AnyIndexes,
   CheckResult,
@@ -117,7 +118,7 @@ export class Collection<Value = unknown, const Indexes extends AnyIndexes = Inde
     options: ReadOptions = {},
   ): Promise<StoredRecord<Value> | undefined> {
     toCallOptions('get', options)
-    return await find(this.#reader(sourceOf(this.#catalog.client, options)), index, fields)
+    return await find(this.#reader(sourceOf(this.#catalog, options)), index, fields)
   }
 
   /**
@@ -232,8 +233,7 @@ export class Collection<Value = unknown, const Indexes extends AnyIndexes = Inde
     if (!base.startsWith(bytesToLatin1(namespace)))
       throw invalidArgument('the collection must lie within the namespace of the transaction or snapshot')
     if (tx?.hooks !== undefined) return this.#inTransaction(toTxSource(this.#catalog, tx.hooks))
-    const root = snapshot?.root as Snapshot
-    return this.#reading(scope.namespace.length === 0 ? root : root.namespace(scope.namespace), (call) => call())
+    return this.#reading(snapshotSource(this.#catalog, snapshot?.root as Snapshot), (call) => call())
   }
 
   /** Delivers the changes of the records. See `Client.watch`. */
@@ -378,7 +378,7 @@ export class Collection<Value = unknown, const Indexes extends AnyIndexes = Inde
   #readerFor(call: keyof typeof QUERY_FIELDS, query: ReadOptions, extra: readonly unknown[]): Reader<Value> {
     rejectArguments(call, extra)
     rejectUnknownFields(query, call, [...QUERY_FIELDS[call], ...REQUEST_OPTIONS])
-    return this.#reader(sourceOf(this.#catalog.client, query))
+    return this.#reader(sourceOf(this.#catalog, query))
   }
 
   async #decodeAll(ids: readonly string[], getMany: Source['getMany']): Promise<(Value | undefined)[]> {

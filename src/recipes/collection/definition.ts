@@ -116,7 +116,8 @@ export class Catalog {
     if (bytes === undefined ? this.#bytes === undefined : this.#bytes && compareBytes(bytes, this.#bytes) === 0)
       return this.#latest
     this.#latest = bytes === undefined ? UNDEFINED : parseDefinition(bytes, this.layout.name)
-    this.#bytes = bytes
+    // The bytes can be a part of a whole response.
+    this.#bytes = bytes && new Uint8Array(bytes)
     this.#forWrites = undefined
     return this.#latest
   }

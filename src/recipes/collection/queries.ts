@@ -1,17 +1,10 @@
 /**
  * Lists and finds records. A query reads entries from the index that it predicts, and then their records together with
- * the definition. It drops each entry that its record does not confirm, and starts again if the index has changed.
+ * the definition (`sources.ts`). It drops each entry that its record does not confirm, and starts again if the index has
+ * changed.
  */
-import { isPromise, LIMITS, present, utf8Decode } from '../../base/index.ts'
-import {
-  type Client,
-  invalidArgument,
-  keyText,
-  type ReadOptions,
-  type Tx,
-  toCallOptions,
-  txScopeOf,
-} from '../../client/index.ts'
+import { isPromise, LIMITS, present } from '../../base/index.ts'
+import { invalidArgument, keyText, txScopeOf } from '../../client/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
 import { isTooLarge } from './batches.ts'
 import {
@@ -36,16 +29,13 @@ import {
 import { hasTime, type Sample, sampleOf, withStoredTimes } from './query-times.ts'
 import { parseRecord } from './record-json.ts'
 import { type Decode, isUnreadable } from './records.ts'
+import { type EntryPage, type EntryRange, rangeOfEntry, readEntries, type Source } from './sources.ts'
 import type { Page, StoredRecord } from './types.ts'
 
 const LIMIT_DEFAULT = 100
-/** The entries of one round. A request has room for these and the definition. */
-const ROUND_ENTRIES_MAX = 999
+const ROUND_ENTRIES_MAX = LIMITS.lookupEntriesMax
 /** This many of the largest records fit in one response, and use little of a transaction's limits. */
 const SMALL_ROUND_ENTRIES = 50
-
-/** A client, a transaction or a snapshot, in the namespace of the collection's client. */
-export type Source = Pick<Tx, 'getMany' | 'scan'> & { readonly countKeys?: Client['count'] }
 
 export interface Reader<Value> {
   readonly catalog: Catalog
@@ -81,17 +71,6 @@ const TURN_BYTES_MAX = 256 * 1024
 const INDEX_CHANGED = Symbol('index changed')
 /** Each catalog has its own objects for the indexes. */
 const samplesByIndex = new WeakMap<Index, readonly (Sample | undefined)[]>()
-
-export function sourceOf(client: Client, { signal, timeout, traceparent, consistency }: ReadOptions): Source {
-  const request = { signal, timeout, traceparent } as ReadOptions
-  const options = { ...request, consistency } as ReadOptions
-  toCallOptions('get', options)
-  return {
-    getMany: (keys) => client.getMany(keys, options),
-    scan: (range) => client.scan({ ...options, ...range }),
-    countKeys: (range) => client.count({ ...options, ...range }),
-  }
-}
 
 /** Returns a function to call before parsing a record. It returns a pause whenever other work is due. */
 function pacerOf({ catalog, isText }: Reader<unknown>): (record: Uint8Array) => Promise<void> | undefined {
@@ -256,17 +235,17 @@ export async function find<Value>(
   }
   return await withIndex(reader, name, prepare, async (index, fixed) => {
     const key = catalog.layout.prefixOf(index) + fixed
-    // The key may exceed the key limit, in which case no record has the value.
-    const isPossible = catalog.layout.fits(key)
     for (let previous: string | undefined; ;) {
-      const [value] = isPossible ? await source.getMany([key]) : []
-      const id = value && catalog.layout.idIn(value)
-      if (id !== undefined && id === previous) return undefined
-      const matches = await confirm(reader, index, id === undefined ? [] : [{ key, id }])
+      // The key may exceed the key limit, in which case no record has the value.
+      const page = catalog.layout.fits(key)
+        ? await readEntries(catalog, source, rangeOfEntry(key))
+        : { entries: [], definition: (await source.getMany([catalog.layout.definition]))[0] }
+      const id = page.entries[0]?.id
+      const matches = await confirm(reader, index, page)
       if (matches === INDEX_CHANGED) return matches
       const [match] = matches
       if (match !== undefined) return { id: match.id, value: await reader.decode(match.id, match.bytes, match.json) }
-      if (id === undefined) return undefined
+      if (id === undefined || id === previous) return undefined
       // The entry is stale, or the value has passed to another record between the two reads.
       previous = id
     }
@@ -313,64 +292,54 @@ async function readMatches(
   range: Range,
   wanted: number,
 ): Promise<Match[] | typeof INDEX_CHANGED> {
-  const { layout } = reader.catalog
+  const { catalog, source } = reader
   const matches: Match[] = []
-  let bounds: Parameters<Source['scan']>[0] = boundsOf(layout.prefixOf(index), range)
-  let aheadMax = txScopeOf(reader.source) !== undefined ? SMALL_ROUND_ENTRIES : ROUND_ENTRIES_MAX
+  let bounds: Omit<EntryRange, 'limit'> = boundsOf(catalog.layout.prefixOf(index), range)
+  let aheadMax = txScopeOf(source) !== undefined ? SMALL_ROUND_ENTRIES : ROUND_ENTRIES_MAX
   for (let seen = 0; ;) {
     const needed = Math.min(ROUND_ENTRIES_MAX, wanted - matches.length)
     // The rounds double in size while they find only stale entries, so the last one reads more records than it needs.
     const limit = Math.max(needed, Math.min(aheadMax, seen - matches.length))
-    const entries: { key: string; id: string }[] = []
-    const keys: Uint8Array[] = []
-    for await (const { key, value } of reader.source.scan({ ...bounds, limit })) {
-      keys.push(key)
-      const id = layout.idIn(value)
-      if (id !== undefined) entries.push({ key: utf8Decode(key) ?? '', id })
-    }
-    const confirmed = await confirm(reader, index, entries, range).catch((error: unknown) => {
+    const page = await readEntries(catalog, source, { ...bounds, limit }).catch((error: unknown) => {
       const isAhead = limit > Math.max(needed, SMALL_ROUND_ENTRIES)
       if (!isAhead || !isTooLarge(error)) throw error
       aheadMax = SMALL_ROUND_ENTRIES
     })
-    if (confirmed === undefined) continue
+    if (page === undefined) continue
+    const confirmed = await confirm(reader, index, page, range)
     if (confirmed === INDEX_CHANGED) return confirmed
     matches.push(...confirmed)
-    if (matches.length >= wanted || keys.length < limit) return matches
+    if (matches.length >= wanted || page.rest === undefined) return matches
     seen += limit
-    const last = present(keys.at(-1), 'the last entry')
-    bounds = { ...bounds, ...(range.reverse ? { end: last } : { start: Uint8Array.of(...last, 0) }) }
+    bounds = { ...bounds, ...page.rest }
   }
 }
 
-/** The definition is read after the entries, so it proves that they were complete. */
+/** Returns the entries that their records confirm, unless the index has changed. */
 async function confirm(
   reader: Reader<unknown>,
   index: Index,
-  entries: readonly { readonly key: string; readonly id: string }[],
+  { entries, definition }: Omit<EntryPage, 'rest'>,
   range?: Range,
 ): Promise<Match[] | typeof INDEX_CHANGED> {
-  const { catalog, source, isText } = reader
+  const { catalog, isText } = reader
   const { layout } = catalog
+  if (!currentOf(catalog.decode(definition), index)?.ready) return INDEX_CHANGED
   // The entries of a multi-entry index can name a record many times.
-  const ids = index.multiEntry ? [...new Set(entries.map(({ id }) => id))] : entries.map(({ id }) => id)
-  const values = await source.getMany([...ids.map((id) => layout.records + id), layout.definition])
-  if (!currentOf(catalog.decode(values.at(-1)), index)?.ready) return INDEX_CHANGED
-  const records: { readonly json: unknown; readonly keys: readonly string[] }[] = []
+  const records = index.multiEntry && new Map<string, { readonly json: unknown; readonly keys: readonly string[] }>()
   const pace = pacerOf(reader)
-  for (const [i, id] of ids.entries()) {
-    const bytes = values[i]
-    const pause = bytes && pace(bytes)
-    if (pause) await pause
-    const json = parseRecord(bytes)
-    records.push({ json: isText ? null : json, keys: layout.keysOf(index, id, json) })
-  }
-  const positions = index.multiEntry && new Map(ids.map((id, i) => [id, i]))
   const matches: Match[] = []
-  for (const [at, { key, id }] of entries.entries()) {
-    const i = positions?.get(id) ?? at
-    const [bytes, record] = [values[i], records[i]]
-    if (bytes === undefined || record === undefined || !record.keys.includes(key)) continue
+  for (const { key, id, bytes } of entries) {
+    if (bytes === undefined) continue
+    let record = records?.get(id)
+    if (record === undefined) {
+      const pause = pace(bytes)
+      if (pause) await pause
+      const json = parseRecord(bytes)
+      record = { json: isText ? null : json, keys: layout.keysOf(index, id, json) }
+      records?.set(id, record)
+    }
+    if (!record.keys.includes(key)) continue
     const isRepeated = range && record.keys.length > 1 && !comesFirst(layout.prefixOf(index), range, key, record.keys)
     if (!isRepeated) matches.push({ key, id, bytes, json: record.json })
   }

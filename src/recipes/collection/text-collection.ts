@@ -2,10 +2,11 @@
 import { type Client, invalidArgument, type ReadOptions, type RequestOptions } from '../../client/index.ts'
 import { putMany } from './bulk.ts'
 import { Catalog } from './definition.ts'
-import { count, find, list, type Reader, scan, sourceOf } from './queries.ts'
+import { count, find, list, type Reader, scan } from './queries.ts'
 import type { Query } from './query-range.ts'
 import { recordText } from './record-json.ts'
 import { type Decode, Records } from './records.ts'
+import { sourceOf } from './sources.ts'
 import type { MaintenanceOptions, Page, RecordTtl, StoredRecord } from './types.ts'
 import { type Write, writeAlone } from './writes.ts'
 
@@ -77,7 +78,7 @@ export class TextCollection {
 
   #reader(options: ReadOptions): Reader<string> {
     const catalog = this.#catalog
-    return { catalog, source: sourceOf(catalog.client, options), decode: this.#decode, hasSchema: false, isText: true }
+    return { catalog, source: sourceOf(catalog, options), decode: this.#decode, hasSchema: false, isText: true }
   }
 
   async #write(kind: Write['kind'], id: string, next: Write['next'], options: TextWriteOptions): Promise<boolean> {

@@ -15,10 +15,20 @@ import {
 } from '../../protocol/index.ts'
 import { authorized, awaitAuthority } from '../authority.ts'
 import { Backpressure, withReservation } from '../backpressure.ts'
+import { lookUp } from '../look-up.ts'
 import { namingOlderStore } from '../older-store.ts'
-import { deadlineOf } from '../route.ts'
+import { deadlineOf, until } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
-import type { CallOptions, ChunkRequest, ChunkResponse, ScanResponse, Snapshot, SnapshotScan } from '../types.ts'
+import type {
+  CallOptions,
+  ChunkRequest,
+  ChunkResponse,
+  LookupRequest,
+  LookupResponse,
+  ScanResponse,
+  Snapshot,
+  SnapshotScan,
+} from '../types.ts'
 import { responseTooLarge } from '../write-shapes.ts'
 import { closeParts, RESPONSE_MS, type SnapshotPart, send } from './leader-requests.ts'
 import { encodeSnapshotId } from './snapshot-id.ts'
@@ -152,6 +162,20 @@ export class PinnedSnapshot implements Snapshot {
         return { items, next: reverse ? end : start, stalenessMs: 0 }
     }
     return { items, next: undefined, stalenessMs: 0 }
+  }
+
+  lookUp(request: LookupRequest, options: CallOptions): Promise<LookupResponse> {
+    const context = this.#context
+    const deadlineMs = deadlineOf(context, options)
+    return withReservation(context, options, (reserved) =>
+      lookUp(
+        {
+          scan: (page) => this.#scan(page, reserved),
+          getMany: (keys) => this.#getMany(keys, until(context, reserved, deadlineMs)),
+        },
+        request,
+      ),
+    )
   }
 
   async chunk(request: ChunkRequest, options: CallOptions): Promise<ChunkResponse> {

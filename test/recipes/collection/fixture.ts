@@ -5,7 +5,8 @@ import { SeededRandom } from '../../../src/base/index.ts'
 import type { Client } from '../../../src/client/index.ts'
 import { RouterClient } from '../../../src/client/router-client.ts'
 import { type CheckResult, Collection, type Page } from '../../../src/recipes/index.ts'
-import type { Router } from '../../../src/router/index.ts'
+import type { LookupRequest, Router } from '../../../src/router/index.ts'
+import { lookUp } from '../../../src/router/look-up.ts'
 import { newClientWorld } from '../../../src/system/adapters.ts'
 import { TestCluster } from '../../support/cluster/test-cluster.ts'
 import { TEST_SEED } from '../../support/seed.ts'
@@ -27,7 +28,7 @@ export const NOT_READY = { code: 'INVALID_ARGUMENT', reason: 'index-not-ready' }
 export const TAKEN = { code: 'PRECONDITION_FAILED', reason: 'unique-violation', outcome: 'none' }
 export const NO_FINDINGS = { missing: 0, extra: 0, duplicates: [], invalid: [], unbuilt: [] }
 
-const REQUESTS = ['get', 'getMany', 'put', 'delete', 'batch', 'txn', 'scan'] as const
+const REQUESTS = ['get', 'getMany', 'put', 'delete', 'batch', 'txn', 'scan', 'lookUp'] as const
 type RequestName = (typeof REQUESTS)[number]
 
 /** A client with its own caches, like a separate process. */
@@ -44,17 +45,33 @@ export class Process {
       if (!REQUESTS.includes(name as RequestName)) return member.bind(target)
       return async (...args: unknown[]) => {
         this.#requests++
-        const hook = this.#hook
-        if (hook !== undefined && (hook.name ?? name) === name && hook.skips-- === 0) {
-          this.#hook = undefined
-          await hook.action()
-        }
+        if (name === 'lookUp' && this.#hook !== undefined) return await this.#lookUp(router, args[0] as LookupRequest)
+        await this.#reach(name)
         return await Reflect.apply(member, target, args)
       }
     }
     const world = { ...newClientWorld(), random: new SeededRandom(seed) }
     this.db = new RouterClient(new Proxy(router, { get }), async () => {}, undefined, world)
     this.users = usersOf(this.db)
+  }
+
+  async #reach(name: keyof Router): Promise<void> {
+    const hook = this.#hook
+    if (hook === undefined || (hook.name ?? name) !== name || hook.skips-- !== 0) return
+    this.#hook = undefined
+    await hook.action()
+  }
+
+  /** Lets an action run between the reads of a lookup. */
+  #lookUp(router: Router, request: LookupRequest): ReturnType<Router['lookUp']> {
+    const consistency = 'linearizable'
+    return lookUp(
+      {
+        scan: (page) => this.#reach('scan').then(() => router.scan({ ...page, consistency }, {})),
+        getMany: (keys) => this.#reach('getMany').then(() => router.getMany(keys, { consistency })),
+      },
+      request,
+    )
   }
 
   async roundTrips(call: () => Promise<unknown>): Promise<number> {

@@ -40,6 +40,7 @@ import type {
   WatchRequest,
   WriteResponse,
 } from '../../../src/router/index.ts'
+import { lookUp } from '../../../src/router/look-up.ts'
 import { runTxn } from '../../../src/router/txn.ts'
 import { systemClock } from '../../../src/system/adapters.ts'
 import { ScriptedWatch } from './scripted-watch.ts'
@@ -245,6 +246,12 @@ export class FakeRouter implements RouterWithFeatures {
     })
   }
 
+  lookUp(request: Parameters<Router['lookUp']>[0], options: CallOptions): ReturnType<Router['lookUp']> {
+    const scan = (page: Omit<ScanRequest, 'consistency'>) =>
+      this.scan({ ...page, consistency: 'linearizable' }, options)
+    return lookUp({ scan, getMany: (keys) => this.getMany(keys, options) }, request)
+  }
+
   /** Snapshots that are open, by id; tests may lose them. */
   readonly snapshots = new Map<string, Snapshot>()
 
@@ -261,6 +268,7 @@ export class FakeRouter implements RouterWithFeatures {
         parts: [range],
         getMany: (keys, own) => frozen.getMany(keys, own),
         scan: (request, own) => frozen.scan({ ...request, consistency: 'linearizable' }, own),
+        lookUp: (request, own) => frozen.lookUp(request, own),
         chunk: () => Promise.reject(new Error('chunks are tested against real stores')),
         discard: () => Promise.reject(new Error('discards are tested against real stores')),
         close: async () => void this.snapshots.delete(id),

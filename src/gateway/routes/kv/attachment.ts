@@ -10,7 +10,7 @@ import type { Exchange } from '../../http/exchange.ts'
 import { sendChunks } from '../../http/large-response.ts'
 
 /** A result of `POST /calls` does not carry its type. */
-const ATTACHED_TYPE = 'application/octet-stream'
+export const ATTACHED_TYPE = 'application/octet-stream'
 
 export class Attachment {
   readonly #parts: (Key | Uint8Array)[] = []

@@ -21,9 +21,10 @@ import { problemOf } from '../../http/problem.ts'
 import type { Query } from '../../http/query.ts'
 import { preferredType } from '../../http/request-headers.ts'
 import type { ParameterDefinition, ResponseDefinition, RouteDefinition } from '../../openapi/route-definition.ts'
-import { Attachment } from './attachment.ts'
+import { ATTACHED_TYPE, Attachment } from './attachment.ts'
 import { rejectConditions } from './conditions.ts'
 import { idempotencyKeyOf } from './idempotency.ts'
+import { lookUpKeys, lookupParameters } from './look-up.ts'
 import { bounds, consistency, flag, idempotencyKey, JSON_TYPE, keyReused, timeout } from './parameters.ts'
 import { rejectAmbiguousDelete, warnOfPlus } from './plus-sign.ts'
 import * as schemas from './schemas.ts'
@@ -95,6 +96,7 @@ export function rangeRoutes(): RouteDefinition[] {
         cursor,
         consistency,
         { in: 'query', name: 'snapshot', description: 'The id of a snapshot to read from' },
+        ...lookupParameters,
         timeout,
       ],
       responses: [
@@ -106,6 +108,7 @@ export function rangeRoutes(): RouteDefinition[] {
           content: [
             { type: JSON_TYPE, schema: z.union([schemas.page, schemas.countAnswer]) },
             { type: LINES_TYPE, schema: schemas.streamLine },
+            { type: ATTACHED_TYPE },
           ],
         },
       ],
@@ -133,6 +136,8 @@ export function rangeRoutes(): RouteDefinition[] {
 }
 
 export async function listKeys(exchange: Exchange): Promise<void> {
+  if (exchange.query.has('targets') || exchange.query.has('guard'))
+    return await lookUpKeys(exchange, rangeOf(exchange.query))
   if (exchange.query.boolean('count')) return await countKeys(exchange)
   if (exchange.query.has('partial')) throw invalidArgument('partial requires count=true')
   const listing = listingOf(exchange.query)

@@ -1,0 +1,135 @@
+/** What a query reads from: a client, a snapshot or a transaction, in the namespace of the collection's client. */
+import { bytesToLatin1, latin1ToBytes, utf8Decode } from '../../base/index.ts'
+import {
+  type Bytes,
+  type Client,
+  isPrintableAscii,
+  type LookUp,
+  type ReadOptions,
+  type Snapshot,
+  snapshotScopeOf,
+  type Tx,
+  toCallOptions,
+  toKey,
+  toRange,
+} from '../../client/index.ts'
+import type { Catalog } from './definition.ts'
+
+/** The URL of a lookup has three characters for each of these bytes, and proxies commonly reject one of 8 KiB. */
+const LOOKUP_KEY_BYTES_MAX = 2_500
+
+export interface Source extends Pick<Tx, 'getMany' | 'scan'> {
+  readonly countKeys?: Client['count']
+  /** Absent in a transaction, which must merge its own writes, and record what it reads. */
+  readonly lookUp?: LookUp
+}
+
+/** Up to `limit` entries of a range. */
+export interface EntryRange {
+  readonly prefix?: Bytes
+  readonly start?: Bytes
+  readonly end?: Bytes
+  readonly reverse: boolean
+  readonly limit: number
+}
+
+export interface EntryPage {
+  /** Omits those that cannot name a record. */
+  readonly entries: readonly Entry[]
+  /** Read after the entries, so it can prove that they were complete. */
+  readonly definition: Uint8Array | undefined
+  /** Replaces a bound of the range for the next page. Undefined at the end. */
+  readonly rest: Pick<EntryRange, 'start' | 'end'> | undefined
+}
+
+export interface Entry {
+  readonly key: string
+  readonly id: string
+  /** The record that the entry names. It can be a part of a larger buffer, and must not be modified. */
+  readonly bytes: Uint8Array | undefined
+}
+
+export function sourceOf(
+  { client, scope }: Catalog,
+  { signal, timeout, traceparent, consistency }: ReadOptions,
+): Source {
+  const options = { signal, timeout, traceparent, consistency } as ReadOptions
+  toCallOptions('get', options)
+  return {
+    getMany: (keys) => client.getMany(keys, options),
+    scan: (range) => client.scan({ ...options, ...range }),
+    countKeys: (range) => client.count({ ...options, ...range }),
+    lookUp: (request) => scope.lookUp(request, options),
+  }
+}
+
+/** `root` is a snapshot without any namespace. */
+export function snapshotSource({ scope: { namespace } }: Catalog, root: Snapshot): Source {
+  const { getMany, scan } = namespace.length === 0 ? root : root.namespace(namespace)
+  const lookUp = snapshotScopeOf(root)?.lookUp
+  return { getMany, scan, ...(lookUp && { lookUp }) }
+}
+
+/** Reads entries, and then their records together with the definition. */
+export async function readEntries(catalog: Catalog, source: Source, range: EntryRange): Promise<EntryPage> {
+  const { layout, scope } = catalog
+  const namespace = bytesToLatin1(scope.namespace)
+  const { start, end = '' } = toRange(range)
+  const guard = namespace + toKey(layout.definition)
+  if (
+    source.lookUp === undefined ||
+    2 * (namespace.length + guard.length) + start.length + end.length > LOOKUP_KEY_BYTES_MAX
+  )
+    return await readSeparately(catalog, source, range)
+  const { reverse, limit } = range
+  const targets = namespace + toKey(layout.records)
+  const page = await source.lookUp({
+    start: namespace + start,
+    end: namespace + end,
+    reverse,
+    itemsMax: limit,
+    targets,
+    guard,
+  })
+  const entries: Entry[] = []
+  for (const { key, name, target } of page.entries) {
+    const id = textOf(name)
+    if (id) entries.push({ key: textOf(key.slice(namespace.length)) ?? '', id, bytes: target })
+  }
+  const next = page.next === undefined ? undefined : latin1ToBytes(page.next.slice(namespace.length))
+  return { entries, definition: page.guard, rest: next && (reverse ? { end: next } : { start: next }) }
+}
+
+/** The range of one entry. A transaction reads it with a get, which spares one of its few ranges. */
+export function rangeOfEntry(key: string): EntryRange {
+  return { start: key, end: `${key}\0`, reverse: false, limit: 1 }
+}
+
+async function readSeparately({ layout }: Catalog, source: Source, range: EntryRange): Promise<EntryPage> {
+  const { start, end, reverse, limit } = range
+  const named: { readonly key: string; readonly id: string }[] = []
+  const add = (key: string, value: Uint8Array | undefined): void => {
+    const id = value && layout.idIn(value)
+    if (id !== undefined) named.push({ key, id })
+  }
+  let rest: EntryPage['rest']
+  if (range.prefix === undefined && typeof start === 'string' && end === `${start}\0`)
+    add(start, (await source.getMany([start]))[0])
+  else {
+    let count = 0
+    for await (const { key, value } of source.scan(range)) {
+      add(utf8Decode(key) ?? '', value)
+      if (++count === limit) rest = reverse ? { end: key } : { start: Uint8Array.of(...key, 0) }
+    }
+  }
+  // The entries of a multi-entry index can name a record many times.
+  const ids = [...new Set(named.map(({ id }) => id))]
+  const values = await source.getMany([...ids.map((id) => layout.records + id), layout.definition])
+  const records = new Map(ids.map((id, i) => [id, values[i]]))
+  return { entries: named.map(({ key, id }) => ({ key, id, bytes: records.get(id) })), definition: values.at(-1), rest }
+}
+
+/** Decodes a string with one character per byte. Returns undefined unless it is UTF-8. */
+function textOf(bytes: string): string | undefined {
+  return isPrintableAscii(bytes) ? bytes : utf8Decode(latin1ToBytes(bytes))
+}
