@@ -248,6 +248,14 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     breaks: 'locks go where their keys go',
   },
   {
+    id: 'cache an intent that must remove an expiry index entry',
+    area: 'transactions',
+    file: 'src/machine/kv/txn/participant.ts',
+    before: 'draft.forgotten.length === 0',
+    after: 'true',
+    breaks: 'a write that has read its key removes the expiry index entry of the old record',
+  },
+  {
     id: 'write with the revision of the moment of the preparation',
     area: 'transactions',
     file: 'src/machine/kv/txn/cached-intent.ts',

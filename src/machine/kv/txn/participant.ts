@@ -85,7 +85,10 @@ export class Participant {
     this.#writer.nextRevision()
     this.locks ??= new LockTable()
     this.locks.add(lockSet)
-    const keepsRecords = this.locks.bytes <= CACHED_TABLE_BYTES_MAX && transaction.checks.length <= CACHED_CHECKS_MAX
+    const keepsRecords =
+      this.locks.bytes <= CACHED_TABLE_BYTES_MAX &&
+      transaction.checks.length <= CACHED_CHECKS_MAX &&
+      draft.forgotten.length === 0
     for (const written of lockSet.written) {
       const { key } = written
       const drafted = draft.records.get(key)
@@ -220,8 +223,9 @@ export class Participant {
 }
 
 /**
- * Returns the record to cache if `finish` will only have to put it: the locked key is known to have no expiry index
- * entry to remove. Replicas without the cache read the intent row and write the same data.
+ * Returns the record to cache if `finish` will only have to put it. That is so unless the transaction has read the key and
+ * found an expiry index entry to remove. As within one shard, a blind put leaves such an entry to the pruner. Replicas
+ * without the cache read the intent row and write the same records.
  */
 function recordToCache(
   key: Key,
@@ -235,7 +239,7 @@ function recordToCache(
     const stored = data.get(key)
     return stored === undefined || recordExpiry(stored) === undefined ? write.record : undefined
   }
-  return undefined
+  return write.record
 }
 
 const NOTHING_READ: KvOperationResult = { kind: 'get', found: false }

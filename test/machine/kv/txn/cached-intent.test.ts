@@ -69,16 +69,21 @@ test('intents resolve identically with and without a restart', async () => {
         const result = host.run({ ...finish, isCommitted })
         return { result, records: host.data.records, due: host.data.due, state: host.machine.save() }
       })
-      assert.deepEqual(running, restarted)
+      assert.deepEqual({ ...running, due: undefined }, { ...restarted, due: undefined })
+      // Only a blind put may leave a stale entry in the expiry index, as it does within one shard.
+      const isBlind = (name: string): boolean =>
+        !read.includes(name) && operations.every(({ kind, key }) => key !== name || kind === 'put')
+      for (const [name, entry] of restarted?.due ?? []) assert.deepEqual(running?.due.get(name), entry)
+      for (const [name, { key }] of running?.due ?? []) assert.ok(restarted?.due.has(name) || isBlind(key), name)
     }),
     { numRuns: 500 },
   )
 })
 
-test('resolving small puts of read keys needs no reads, unless a watch wants previous values', () => {
+test('resolving small puts needs no reads, unless a watch wants previous values', () => {
   const host = new Host()
   host.run(host.operations([put('a')]))
-  const finish = prepare(host, ['a', 'b'], [put('a'), put('b')])
+  const finish = prepare(host, ['a'], [put('a'), put('b')])
   assert.equal(readsOf(host, finish), 0)
   assert.equal(readsOf(host, finish, true), 2)
   assert.equal(readsOf(new Host(undefined, host), finish), 4)
