@@ -22,6 +22,7 @@
  *   32   4       milliseconds until the deadline of that transaction
  *   33   8       the latest revocation in the list that holds the caller's stored token; on any kind of request
  *   34   23      ticket: 4 id, 1 returning, 6 start time, 4 age, 4 remaining time, 4 expected work
+ *   40   any     the store that has confirmed an earlier read of the same operation
  */
 import { bytesToLatin1, type TraceContext } from '../base/index.ts'
 import { ByteReader, type ByteWriter } from '../machine/index.ts'
@@ -44,6 +45,7 @@ const TAG_REVOCATION = 33
 const REVOCATION_BYTES = 8
 const TAG_TICKET = 34
 const TICKET_BYTES = 23
+const TAG_CONFIRMED = 40
 const TAG_ESSENTIAL = 0x80
 /** The extensions without a value. */
 const FLAGS = [
@@ -64,11 +66,12 @@ export interface Extensions extends Partial<Record<(typeof FLAGS)[number]['name'
   tokenName?: string | undefined
   origin?: DeleteOrigin | undefined
   revocation?: number | undefined
+  confirmedBy?: string | undefined
 }
 
 /** The encoded size, or 0 without extensions. The voucher is separate, because it is added when a read is sent. */
 export function extensionBytes(extensions: Extensions, voucher: Voucher | undefined): number {
-  const { trace, ticket, origin, tokenName, revocation } = extensions
+  const { trace, ticket, origin, tokenName, revocation, confirmedBy } = extensions
   let bytes =
     (trace === undefined ? 0 : ITEM_HEADER_BYTES + TRACE_CONTEXT_BYTES) +
     (voucher === undefined ? 0 : ITEM_HEADER_BYTES + VOUCHER_BYTES) +
@@ -76,13 +79,14 @@ export function extensionBytes(extensions: Extensions, voucher: Voucher | undefi
     (ticket === undefined ? 0 : ITEM_HEADER_BYTES + TICKET_BYTES) +
     (tokenName === undefined ? 0 : ITEM_HEADER_BYTES + tokenName.length) +
     (revocation === undefined ? 0 : ITEM_HEADER_BYTES + REVOCATION_BYTES) +
+    (confirmedBy === undefined ? 0 : ITEM_HEADER_BYTES + confirmedBy.length) +
     (origin === undefined ? 0 : originBytes(origin))
   for (const { name } of FLAGS) if (extensions[name] === true) bytes += ITEM_HEADER_BYTES
   return bytes === 0 ? 0 : LENGTH_BYTES + bytes
 }
 
 export function writeExtensions(writer: ByteWriter, extensions: Extensions, voucher: Voucher | undefined): ByteWriter {
-  const { trace, ticket, origin, tokenName, revocation } = extensions
+  const { trace, ticket, origin, tokenName, revocation, confirmedBy } = extensions
   writer.u16(extensionBytes(extensions, voucher) - LENGTH_BYTES)
   if (trace !== undefined) writeTraceContext(writer.u8(TAG_TRACE).u8(TRACE_CONTEXT_BYTES), trace)
   if (voucher !== undefined) writer.u8(TAG_VOUCHER).u8(VOUCHER_BYTES).u48(voucher.replica).u53(voucher.term)
@@ -92,6 +96,7 @@ export function writeExtensions(writer: ByteWriter, extensions: Extensions, vouc
   if (origin !== undefined) for (const [tag, text] of originItems(origin)) writer.u8(tag).u8(text.length).latin1(text)
   if (tokenName !== undefined) writer.u8(TAG_TOKEN).u8(tokenName.length).latin1(tokenName)
   if (revocation !== undefined) writer.u8(TAG_REVOCATION).u8(REVOCATION_BYTES).u53(revocation)
+  if (confirmedBy !== undefined) writer.u8(TAG_CONFIRMED).u8(confirmedBy.length).latin1(confirmedBy)
   return writer
 }
 
@@ -125,6 +130,7 @@ export function readExtensions(reader: ByteReader): Extensions | string {
       found.turn = { revision, remainingMs: new ByteReader(bytes).u32() }
     if (tag === TAG_TICKET && bytes.length === TICKET_BYTES) found.ticket = readTicket(new ByteReader(bytes))
     if (tag === TAG_REVOCATION && bytes.length === REVOCATION_BYTES) found.revocation = new ByteReader(bytes).u53()
+    if (tag === TAG_CONFIRMED) found.confirmedBy = bytesToLatin1(bytes)
     if (tag === TAG_TOKEN) found.tokenName = bytesToLatin1(bytes)
     if (bytes.length === 0) for (const flag of FLAGS) if (flag.tag === tag) found[flag.name] = true
     const field = tag >= TAG_ORIGIN ? ORIGIN_FIELDS[tag - TAG_ORIGIN] : undefined

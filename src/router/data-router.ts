@@ -74,6 +74,8 @@ import {
   writeRequest,
 } from './write-shapes.ts'
 
+type Source = Pick<Served, 'shard' | 'leader'>
+
 /** The write positions of a single-operation request. */
 const SINGLE_POSITION = [0]
 
@@ -175,6 +177,7 @@ export class DataRouter implements StoreRouter {
     options: CallOptions,
     consistency: Consistency,
     withTtls?: boolean,
+    confirmed?: Source,
   ): Promise<GetResponse['found'][]> {
     let bytes = 0
     return scatter<Key, GetResponse['found'], 'get'>(this.#context, {
@@ -190,6 +193,7 @@ export class DataRouter implements StoreRouter {
         consistency,
         keys: part,
         withTtls,
+        confirmedBy: shard.id === confirmed?.shard ? confirmed.leader : undefined,
       }),
       results: (reply) => {
         bytes += storedBytesOf(reply)
@@ -288,7 +292,8 @@ export class DataRouter implements StoreRouter {
     return withReservation(this.#context, options, (reserved) => this.#scan(request, reserved))
   }
 
-  async #scan(request: ScanRequest, options: CallOptions): Promise<ScanResponse> {
+  /** `sources` receives the origin of each reply. */
+  async #scan(request: ScanRequest, options: CallOptions, sources?: Source[]): Promise<ScanResponse> {
     const items: Item[] = []
     let { start, end } = request
     let stalenessMs = 0
@@ -296,13 +301,14 @@ export class DataRouter implements StoreRouter {
     const deadlineMs = deadlineOf(this.#context, options)
     for (;;) {
       if (end !== undefined && start >= end) return { items, next: undefined, stalenessMs }
-      const { reply, shard } = await this.#scanShard(
+      const { reply, shard, store } = await this.#scanShard(
         request,
         start,
         end,
         request.itemsMax - items.length,
         until(this.#context, options, deadlineMs),
       )
+      sources?.push({ shard: shard.id, leader: store })
       for (const item of reply.items) {
         items.push(item)
         bytes += item.key.length + item.value.length
@@ -329,11 +335,21 @@ export class DataRouter implements StoreRouter {
     const context = this.#context
     const { consistency } = options
     const deadlineMs = deadlineOf(context, options)
+    const sources: Source[] = []
     return withReservation(context, options, (reserved) =>
       lookUp(
         {
-          scan: (page) => this.#scan({ ...page, consistency }, reserved),
-          getMany: (keys) => this.#getMany(keys, until(context, reserved, deadlineMs), consistency),
+          scan: (page) => this.#scan({ ...page, consistency }, reserved, sources),
+          get: async (key) => {
+            const { found, served } = await this.get(key, reserved)
+            sources.push(served)
+            return found
+          },
+          getMany: (keys) => {
+            // A later part of the scan may have been read after the confirmation of an earlier one.
+            const confirmed = sources.length === 1 && consistency !== 'stale' ? sources[0] : undefined
+            return this.#getMany(keys, until(context, reserved, deadlineMs), consistency, undefined, confirmed)
+          },
         },
         request,
       ),

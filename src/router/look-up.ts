@@ -4,6 +4,9 @@
  *
  * It takes two rounds, and is not atomic. The targets and the guard are read after all entries, so a guard that still has
  * the expected value proves that it had it during the scan. The caller confirms each entry against its target.
+ *
+ * If one shard holds all entries, its leader serves the second round without another ReadIndex (`confirmedBy`). The keys
+ * of any other shard need their own confirmation, in parallel.
  */
 import type { Key } from '../../shard-map/index.ts'
 import { bytesToLatin1, LIMITS } from '../base/index.ts'
@@ -13,6 +16,7 @@ import type { LookupEntry, LookupRequest, LookupResponse, ScanResponse, Snapshot
 /** The reads of live data or of a snapshot. They bound the size of the response. */
 export interface LookupReads {
   scan(request: SnapshotScan): Promise<ScanResponse>
+  get(key: Key): Promise<Found | undefined>
   getMany(keys: readonly Key[]): Promise<(Found | undefined)[]>
 }
 
@@ -36,11 +40,11 @@ export async function lookUp(reads: LookupReads, request: LookupRequest): Promis
     const name = names[i] as Key
     return { key, name, target: name === '' ? undefined : found[positions.get(name) as number]?.value }
   })
-  return { entries, guard: found[0]?.value, next }
+  return { entries, guard: found[0], next }
 }
 
 /** A get costs a store less than a scan. */
 async function readOne(reads: LookupReads, key: Key): Promise<Pick<ScanResponse, 'items' | 'next'>> {
-  const [found] = await reads.getMany([key])
+  const found = await reads.get(key)
   return { items: found === undefined ? [] : [{ ...found, key }], next: undefined }
 }

@@ -1,5 +1,5 @@
 /** A promise wrapper for `RoutedCall`, and deadline helpers for operations that send several requests. */
-import type { Shard } from '../../shard-map/index.ts'
+import type { Shard, StoreId } from '../../shard-map/index.ts'
 import { LIMITS } from '../base/index.ts'
 import type { ReplyTo, RequestKind } from '../protocol/index.ts'
 import { type CallTarget, RoutedCall } from './routed-call.ts'
@@ -17,9 +17,9 @@ export function route<Kind extends RequestKind>(
   context: RoutingContext,
   target: CallTarget<Kind>,
   options: CallOptions,
-): Promise<{ readonly reply: ReplyTo<Kind>; readonly shard: Shard }> {
+): Promise<{ readonly reply: ReplyTo<Kind>; readonly shard: Shard; readonly store: StoreId }> {
   return new Promise((resolve, reject) => {
-    new RoutedCall(context, target, options, (reply, shard) => resolve({ reply, shard }), reject).start()
+    new RoutedCall(context, target, options, (reply, shard, store) => resolve({ reply, shard, store }), reject).start()
   })
 }
 

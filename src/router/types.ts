@@ -209,7 +209,7 @@ export interface LookupEntry {
 
 export interface LookupResponse extends Pick<ScanResponse, 'next'> {
   readonly entries: readonly LookupEntry[]
-  readonly guard: Uint8Array | undefined
+  readonly guard: Found | undefined
 }
 
 export type CountRequest = Pick<ScanRequest, 'start' | 'end' | 'consistency'>

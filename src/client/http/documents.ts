@@ -91,7 +91,7 @@ export function fromJsonItem(item: JsonItem<string | AttachedRange>, attachment:
 
 /** Returns undefined if the response was cut short, which a proxy that speaks HTTP/1.0 does not reveal. */
 export function fromWireLookup(wire: WireLookup, attachment: Uint8Array): LookupResponse | undefined {
-  if ((wire.next ?? wire.guard ?? wire.text)[1] !== attachment.length) return undefined
+  if ((wire.next ?? wire.guard?.value ?? wire.text)[1] !== attachment.length) return undefined
   const text = bytesToLatin1(attachment.subarray(...wire.text))
   const entries: LookupEntry[] = []
   for (let i = 0, at = 0; i < wire.entries.length; i += 4) {
@@ -102,7 +102,7 @@ export function fromWireLookup(wire: WireLookup, attachment: Uint8Array): Lookup
     entries.push({ key: text.slice(at, nameAt), name: text.slice(nameAt, end), target })
     at = end
   }
-  const guard = wire.guard && attachment.subarray(...wire.guard)
+  const guard = wire.guard && { ...wire.guard, value: attachment.subarray(...wire.guard.value) }
   return { entries, guard, next: wire.next && bytesToLatin1(attachment.subarray(...wire.next)) }
 }
 

@@ -43,7 +43,7 @@ export interface WireLookup {
   readonly entries: readonly number[]
   /** The key and the name of each entry, in turn. */
   readonly text: AttachedRange
-  readonly guard: AttachedRange | undefined
+  readonly guard: { readonly value: AttachedRange; readonly revision: number } | undefined
   /** The bound at which the next page begins. */
   readonly next: AttachedRange | undefined
 }

@@ -3,7 +3,7 @@
  * they carry the epoch known to the sender. If that is outdated, the store returns STALE_EPOCH with the current
  * descriptors.
  */
-import type { Epoch, Key, ReplicaId, ShardId } from '../../../shard-map/index.ts'
+import type { Epoch, Key, ReplicaId, ShardId, StoreId } from '../../../shard-map/index.ts'
 import type { TraceContext } from '../../base/index.ts'
 import type { KvOperation, KvResult } from '../../machine/index.ts'
 import type { Item } from '../kv/item-codec.ts'
@@ -88,6 +88,11 @@ export type DataRequest =
       readonly trace?: TraceContext
       readonly voucher?: Voucher
       readonly withTtls?: WithTtls
+      /**
+       * The leader that has confirmed an earlier read of this shard for the same operation. Its data only gets newer, so
+       * it needs no second confirmation, even if it has been deposed since.
+       */
+      readonly confirmedBy?: StoreId | undefined
       /** Only decoded. */
       readonly turn?: TurnByGet
     }

@@ -231,11 +231,14 @@ export function encodeField(value: Scalar, { ignoreCase }: Pick<Index, 'ignoreCa
   if (typeof value === 'boolean') return value ? 'b1!' : 'b0!'
   // The bits of an IEEE 754 double sort by value once the sign bit is flipped, or every bit of a negative number.
   BITS.setFloat64(0, value === 0 ? 0 : value)
-  const mask = value < 0 ? -1 : 0
-  return `n${hex(BITS.getInt32(0) ^ (mask | 0x80000000), 8)}${hex(BITS.getInt32(4) ^ mask, 8)}!`
+  const mask = value < 0 ? 0xff : 0
+  let text = `n${HEX_BYTES[BITS.getUint8(0) ^ (mask | 0x80)]}`
+  for (let i = 1; i < 8; i++) text += HEX_BYTES[BITS.getUint8(i) ^ mask]
+  return `${text}!`
 }
 
 const BITS = new DataView(new ArrayBuffer(8))
+const HEX_BYTES = Array.from({ length: 256 }, (_, byte) => hex(byte, 2))
 
 /**
  * Each range of characters that are unprintable, have no UTF-8 encoding or would sort below the terminator is written as
@@ -249,7 +252,7 @@ function escaped(text: string): string {
 }
 
 function hex(bits: number, digits: number): string {
-  return (bits >>> 0).toString(16).padStart(digits, '0')
+  return bits.toString(16).padStart(digits, '0')
 }
 
 /** The TTL option for the entries of a record with this TTL. */

@@ -97,7 +97,7 @@ export async function readEntries(catalog: Catalog, source: Source, range: Entry
     if (id) entries.push({ key: textOf(key.slice(namespace.length)) ?? '', id, bytes: target })
   }
   const next = page.next === undefined ? undefined : latin1ToBytes(page.next.slice(namespace.length))
-  return { entries, definition: page.guard, rest: next && (reverse ? { end: next } : { start: next }) }
+  return { entries, definition: page.guard?.value, rest: next && (reverse ? { end: next } : { start: next }) }
 }
 
 /** The range of one entry. A transaction reads it with a get, which spares one of its few ranges. */

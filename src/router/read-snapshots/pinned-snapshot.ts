@@ -171,6 +171,7 @@ export class PinnedSnapshot implements Snapshot {
       lookUp(
         {
           scan: (page) => this.#scan(page, reserved),
+          get: async (key) => (await this.#getMany([key], reserved))[0],
           getMany: (keys) => this.#getMany(keys, until(context, reserved, deadlineMs)),
         },
         request,

@@ -80,7 +80,7 @@ import { RecentlyActive } from './recently-active.ts'
 import { recordReceived } from './rpc-recording.ts'
 import { SlowWrites } from './slow-writes.ts'
 import { StaleReads } from './stale-reads.ts'
-import { beginReads, confirmVouched, proposeWrites, rejectReads } from './submission.ts'
+import { beginReads, confirmSequel, confirmVouched, proposeWrites, rejectReads } from './submission.ts'
 import { TickScheduler } from './tick-scheduler.ts'
 import { TracedWrites } from './traced-writes.ts'
 import { emitLogEvents, recordLeadership, recordSync } from './turn-events.ts'
@@ -304,7 +304,8 @@ export class Loop {
   }
 
   submitRead(replica: Replica, call: Call): void {
-    if (!confirmVouched(replica, call)) replica.reads.enqueue(call)
+    if (!confirmSequel(replica, call, this.#options.storeId) && !confirmVouched(replica, call))
+      replica.reads.enqueue(call)
     this.wake(replica)
   }
 

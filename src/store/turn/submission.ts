@@ -1,3 +1,4 @@
+import type { StoreId } from '../../../shard-map/index.ts'
 import { assert, type ClusterTime, LIMITS, present } from '../../base/index.ts'
 import { encodeKvCommand, withLargerSlice, withReadLimit, withTouchRevision } from '../../machine/index.ts'
 import type { ContentionManager } from '../contention/contention-manager.ts'
@@ -116,6 +117,18 @@ export function confirmVouched(replica: Replica, call: Call): boolean {
   const index = replica.raft.vouchedReadIndex(request.voucher.replica, request.voucher.term)
   if (index === undefined) return false
   replica.reads.vouched(index, call)
+  return true
+}
+
+/**
+ * Confirms a get that follows a read which this store has confirmed. As a leader that has applied an entry of its term, it
+ * has at least the data of that read, even after a restart. Returns whether it did.
+ */
+export function confirmSequel(replica: Replica, call: Call, store: StoreId): boolean {
+  const { request } = call
+  if (request.kind !== 'get' || request.confirmedBy !== store) return false
+  if (!replica.isLeader || replica.appliedTerm !== replica.raft.term) return false
+  replica.reads.vouched(replica.raft.commitIndex, call)
   return true
 }
 

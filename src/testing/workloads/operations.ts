@@ -109,6 +109,20 @@ const GET: OperationKind = {
   },
 }
 
+/** Only the guard is recorded, which is often read without a confirmation of its own. */
+const LOOKUP: OperationKind = {
+  weight: 6,
+  draw(context) {
+    const [start, guard] = [pickKey(context), pickKey(context)]
+    const end = context.random.chance(300) ? `${start}\0` : undefined
+    const request = { start, end, reverse: false, itemsMax: context.random.between(1, 3), targets: start, guard }
+    return single(context, guard, { kind: 'get' }, async (router, timeoutMs) => {
+      const { guard: found } = await router.lookUp(request, { timeoutMs, consistency: 'linearizable' })
+      return { kind: 'read', found: found && { value: decodeValue(found.value), revision: found.revision } }
+    })
+  },
+}
+
 const PUT: OperationKind = {
   weight: 36,
   draw(context) {
@@ -335,6 +349,7 @@ export const OPERATION_KINDS: readonly OperationKind[] = [
   TICKET,
   COORDINATION,
   INGEST,
+  LOOKUP,
 ]
 
 /** The errors allowed under faults. CROSS_SHARD occurs because generated atomic batches may span shards. */

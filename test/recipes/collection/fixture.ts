@@ -68,6 +68,7 @@ export class Process {
     return lookUp(
       {
         scan: (page) => this.#reach('scan').then(() => router.scan({ ...page, consistency }, {})),
+        get: (key) => this.#reach('get').then(async () => (await router.get(key, { consistency })).found),
         getMany: (keys) => this.#reach('getMany').then(() => router.getMany(keys, { consistency })),
       },
       request,

@@ -306,7 +306,7 @@ collectionTest('find follows a value that passes to another record between its r
   const reader = spawn()
   await reader.users.build()
   const pass = () => db.transact((tx) => Promise.all([users.in(tx).del('a'), users.in(tx).put('b', user('one'))]))
-  const found = await reader.interleave('getMany', pass, () => reader.users.find('email', { email: 'one@x' }), 1)
+  const found = await reader.interleave('getMany', pass, () => reader.users.find('email', { email: 'one@x' }))
   assert.equal(found?.id, 'b')
 })
 

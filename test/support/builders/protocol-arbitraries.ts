@@ -216,7 +216,8 @@ export const hotRequest: fc.Arbitrary<Request> = fc
     }
     const request = isAsked && (bare.kind === 'get' || bare.kind === 'scan') ? { ...bare, withTtls: true } : bare
     if (!isLinearizableRead(request)) return request
-    return word === undefined ? request : { ...request, voucher: word }
+    const sequel = request.kind === 'get' && isDeferrable ? { ...request, confirmedBy: 's1' } : request
+    return word === undefined ? sequel : { ...sequel, voucher: word }
   })
 
 const shardHealth = {

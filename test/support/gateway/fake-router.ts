@@ -249,7 +249,10 @@ export class FakeRouter implements RouterWithFeatures {
   lookUp(request: Parameters<Router['lookUp']>[0], options: CallOptions): ReturnType<Router['lookUp']> {
     const scan = (page: Omit<ScanRequest, 'consistency'>) =>
       this.scan({ ...page, consistency: 'linearizable' }, options)
-    return lookUp({ scan, getMany: (keys) => this.getMany(keys, options) }, request)
+    return lookUp(
+      { scan, get: async (key) => this.records.get(key), getMany: (keys) => this.getMany(keys, options) },
+      request,
+    )
   }
 
   /** Snapshots that are open, by id; tests may lose them. */

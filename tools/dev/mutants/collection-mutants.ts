@@ -131,6 +131,14 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
     breaks: 'a query uses only an index that is still ready after its entries were read',
   },
   {
+    id: 'collection: return a record that the token does not cover',
+    area: 'collections',
+    file: 'src/gateway/routes/kv/look-up.ts',
+    before: 'if (grant?.isScoped) for (const key of keys) grant.requireKey(key)',
+    after: '',
+    breaks: 'a lookup gets only keys that its token covers',
+  },
+  {
     id: 'collection: trust an entry',
     area: 'collections',
     file: 'src/recipes/collection/queries.ts',

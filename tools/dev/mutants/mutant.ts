@@ -304,6 +304,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/recipes/collection/queries.test.ts',
     'test/recipes/collection/schemas.test.ts',
     'test/recipes/collection/adversity.test.ts',
+    'test/recipes/collection/over-http.core.test.ts',
   ],
   locks: ['test/recipes/locks.test.ts', 'test/recipes/recipes.slow.test.ts'],
   'formats and time': [

@@ -63,7 +63,7 @@ function send(exchange: Exchange, { entries, guard, next }: LookupResponse): Pro
   const document: WireLookup = {
     entries: places,
     text: attachment.add(text),
-    guard: guard && attachment.add(guard),
+    guard: guard && { value: attachment.add(guard.value), revision: guard.revision },
     next: next === undefined ? undefined : attachment.add(next),
   }
   return attachment.send(exchange, document)
