@@ -29,7 +29,7 @@ import {
 import { hasTime, type Sample, sampleOf, withStoredTimes } from './query-times.ts'
 import { parseRecord } from './record-json.ts'
 import { type Decode, isUnreadable } from './records.ts'
-import { type EntryPage, type EntryRange, rangeOfEntry, readEntries, type Source } from './sources.ts'
+import { type EntryPage, type EntryRange, fetchEntries, rangeOfEntry, type Source } from './sources.ts'
 import type { Page, StoredRecord } from './types.ts'
 
 const LIMIT_DEFAULT = 100
@@ -238,7 +238,7 @@ export async function find<Value>(
     for (let previous: string | undefined; ;) {
       // The key may exceed the key limit, in which case no record has the value.
       const page = catalog.layout.fits(key)
-        ? await readEntries(catalog, source, rangeOfEntry(key))
+        ? await fetchEntries(catalog, source, rangeOfEntry(key))
         : { entries: [], definition: (await source.getMany([catalog.layout.definition]))[0] }
       const id = page.entries[0]?.id
       const matches = await confirm(reader, index, page)
@@ -300,7 +300,7 @@ async function readMatches(
     const needed = Math.min(ROUND_ENTRIES_MAX, wanted - matches.length)
     // The rounds double in size while they find only stale entries, so the last one reads more records than it needs.
     const limit = Math.max(needed, Math.min(aheadMax, seen - matches.length))
-    const page = await readEntries(catalog, source, { ...bounds, limit }).catch((error: unknown) => {
+    const page = await fetchEntries(catalog, source, { ...bounds, limit }).catch((error: unknown) => {
       const isAhead = limit > Math.max(needed, SMALL_ROUND_ENTRIES)
       if (!isAhead || !isTooLarge(error)) throw error
       aheadMax = SMALL_ROUND_ENTRIES

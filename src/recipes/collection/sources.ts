@@ -71,7 +71,7 @@ export function snapshotSource({ scope: { namespace } }: Catalog, root: Snapshot
 }
 
 /** Reads entries, and then their records together with the definition. */
-export async function readEntries(catalog: Catalog, source: Source, range: EntryRange): Promise<EntryPage> {
+export async function fetchEntries(catalog: Catalog, source: Source, range: EntryRange): Promise<EntryPage> {
   const { layout, scope } = catalog
   const namespace = bytesToLatin1(scope.namespace)
   const { start, end = '' } = toRange(range)
