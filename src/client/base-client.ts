@@ -274,6 +274,8 @@ export class BaseClient implements Client {
         const range = { ...toRange(options), reverse, limit }
         return await this.#send('read', call, (backend, own) => backend.scanAtOnce(range, own))
       },
+      lookUp: async (request, options = {}) =>
+        await this.#send('read', this.#begin('getMany', options), (backend, own) => backend.lookUp(request, own)),
       track: (options, acquire) => acquire(options),
     }
   }
@@ -361,7 +363,10 @@ export class BaseClient implements Client {
       scan: (options = {}) => scan(reader, options, () => begin('scan', options)),
       close,
     }
-    return withViews(range, basic, { owner: this.#world })
+    return withViews(range, basic, {
+      owner: this.#world,
+      lookUp: async (request, options = {}) => await reader.lookUp(request, begin('getMany', options)),
+    })
   }
 
   #begin(name: Call, options: ReadOptions & RepeatableOptions, takesKey = false): CallContext {

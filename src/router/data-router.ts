@@ -19,6 +19,7 @@ import { commit } from './commit.ts'
 import { coordinate } from './coordinate.ts'
 import { Execution } from './execute.ts'
 import { IdempotentRetry } from './idempotent-retry.ts'
+import { lookUp } from './look-up.ts'
 import { raiseRevisions } from './raise-revisions.ts'
 import { countPage, deleteRange, usagePage } from './range-operations.ts'
 import { BarrierRounds } from './read-snapshots/barrier-rounds.ts'
@@ -42,6 +43,8 @@ import type {
   DeleteRangeOptions,
   DeleteRangeResponse,
   GetResponse,
+  LookupRequest,
+  LookupResponse,
   PositionConsistency,
   RouterStats,
   ScanRequest,
@@ -70,6 +73,8 @@ import {
   transactionTooLarge,
   writeRequest,
 } from './write-shapes.ts'
+
+type Source = Pick<Served, 'shard' | 'leader'>
 
 /** The write positions of a single-operation request. */
 const SINGLE_POSITION = [0]
@@ -172,6 +177,7 @@ export class DataRouter implements StoreRouter {
     options: CallOptions,
     consistency: Consistency,
     withTtls?: boolean,
+    confirmed?: Source,
   ): Promise<GetResponse['found'][]> {
     let bytes = 0
     return scatter<Key, GetResponse['found'], 'get'>(this.#context, {
@@ -187,6 +193,7 @@ export class DataRouter implements StoreRouter {
         consistency,
         keys: part,
         withTtls,
+        confirmedBy: shard.id === confirmed?.shard ? confirmed.leader : undefined,
       }),
       results: (reply) => {
         bytes += storedBytesOf(reply)
@@ -285,7 +292,8 @@ export class DataRouter implements StoreRouter {
     return withReservation(this.#context, options, (reserved) => this.#scan(request, reserved))
   }
 
-  async #scan(request: ScanRequest, options: CallOptions): Promise<ScanResponse> {
+  /** `sources` receives the origin of each reply. */
+  async #scan(request: ScanRequest, options: CallOptions, sources?: Source[]): Promise<ScanResponse> {
     const items: Item[] = []
     let { start, end } = request
     let stalenessMs = 0
@@ -297,13 +305,14 @@ export class DataRouter implements StoreRouter {
     for (;;) {
       if (end !== undefined && start >= end) return pageTo(undefined)
       reads++
-      const { reply, shard } = await this.#scanShard(
+      const { reply, shard, store } = await this.#scanShard(
         request,
         start,
         end,
         request.itemsMax - items.length,
         until(this.#context, options, deadlineMs),
       )
+      sources?.push({ shard: shard.id, leader: store })
       for (const item of reply.items) {
         items.push(item)
         bytes += item.key.length + item.value.length
@@ -320,6 +329,34 @@ export class DataRouter implements StoreRouter {
       if (items.length >= request.itemsMax || bytes >= LIMITS.scanPageBytesMax)
         return pageTo(request.reverse ? end : start)
     }
+  }
+
+  lookUp(
+    request: LookupRequest,
+    options: CallOptions & { readonly consistency: Consistency },
+  ): Promise<LookupResponse> {
+    const context = this.#context
+    const { consistency } = options
+    const deadlineMs = deadlineOf(context, options)
+    const sources: Source[] = []
+    return withReservation(context, options, (reserved) =>
+      lookUp(
+        {
+          scan: (page) => this.#scan({ ...page, consistency }, reserved, sources),
+          get: async (key) => {
+            const { found, served } = await this.get(key, reserved)
+            sources.push(served)
+            return found
+          },
+          getMany: (keys) => {
+            // A later part of the scan may have been read after the confirmation of an earlier one.
+            const confirmed = sources.length === 1 && consistency !== 'stale' ? sources[0] : undefined
+            return this.#getMany(keys, until(context, reserved, deadlineMs), consistency, undefined, confirmed)
+          },
+        },
+        request,
+      ),
+    )
   }
 
   count(request: CountRequest, options: CallOptions): Promise<CountResponse> {

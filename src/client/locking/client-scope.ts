@@ -1,5 +1,6 @@
 /** Gives recipes access to the leases and bulk reads of a client, through any number of namespaces. */
 import type { Key } from '../../../shard-map/index.ts'
+import type { LookUp } from '../internals.ts'
 import type { ClientWorld } from '../transactions.ts'
 import type { EntryOf, Lock, LockOptions, RequestOptions, ScanOptions } from '../types.ts'
 import type { Locks } from './locks.ts'
@@ -17,6 +18,7 @@ export interface ClientScope {
    * a single point in time, as a snapshot would. The limit must be positive.
    */
   scanAtOnce(options: ScanOptions): Promise<EntryOf[] | undefined>
+  readonly lookUp: LookUp
   /** Runs an acquisition so that closing a namespace cancels it, or releases its lock. */
   track<Held extends { readonly lock?: Lock }>(
     options: LockOptions,
