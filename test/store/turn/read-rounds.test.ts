@@ -50,8 +50,7 @@ for (const [replicas, needed] of [
   [5, 2],
 ] as const)
   test(`a read of a shard with ${replicas} voters asks ${needed} of them`, async () => {
-    const placement = { schedulers: [], defaults: { replicas } }
-    await TestCluster.with({ stores: replicas, founders: replicas, shards: 1, placement }, async (cluster) => {
+    await TestCluster.with({ stores: replicas, founders: replicas, shards: 1, ...NO_SCHEDULERS }, async (cluster) => {
       const [leader = assert.fail('no leader')] = await restingLeaders(cluster)
       assert.equal(leader.membership.voters.length, replicas)
       assert.equal((await askedDuring(cluster, () => read(cluster, leader))).length, needed)
