@@ -35,7 +35,7 @@ interface Reader {
 
 export class FollowerReads {
   #unseen = 0
-  /** The operations of those reads minus one each, which are known only once they are served. May be negative. */
+  /** The operations of those reads beyond one each, which are known only once they are served. */
   #extraOperations = 0
   #forwardedMs = Number.NEGATIVE_INFINITY
   #cooldownUntilMs = Number.NEGATIVE_INFINITY
@@ -67,7 +67,7 @@ export class FollowerReads {
 
   /** Returns the voucher for a read that is forwarded to the leader, and resets the local count. */
   forward(replica: Reader, nowMs: number): Voucher {
-    const unseen = Math.max(0, Math.min(UNSEEN_MAX, this.#unseen + this.#extraOperations))
+    const unseen = Math.min(UNSEEN_MAX, this.#unseen + this.#extraOperations)
     this.#unseen = 0
     this.#extraOperations = 0
     this.#forwardedMs = nowMs

@@ -30,8 +30,8 @@ const HOT_KEYS_MAX = 8
  */
 const CUT_SHARE_MAX = 0.25
 
-/** The keys of a scan or of a paging reader (`PagingReaders`) are sampled, but are not reported as hot. */
-export type SampleKind = 'read' | 'write' | 'scan' | 'paging'
+/** The keys of a scan are sampled, but are not reported as hot. */
+export type SampleKind = 'read' | 'write' | 'scan'
 
 /** The key range of an atomic write. A split inside it would turn the write into a cross-shard transaction. */
 export interface SampleSpan {
@@ -110,11 +110,11 @@ export class KeySampler {
   /**
    * Like `parts`, but a possible split key starts a bucket only if it divides the load over time: it occurs in the
    * oldest half of the samples, and also divides the newest quarter. Returns nothing if that rules out all of them, as
-   * for ascending keys, whose load would all go to one side of any split, or if paging readers cause most of the load.
+   * for ascending keys, whose load would all go to one side of any split.
    */
   stableParts(): readonly KeySample[] {
     const { size } = this
-    if (size < SAMPLES_MIN || 2 * this.#slots.filter(({ kind }) => kind === 'paging').length > size) return []
+    if (size < SAMPLES_MIN) return []
     const keys = this.#slots.toSorted((a, b) => a.sequence - b.sequence).map(({ key }) => key)
     const oldest = new Set(keys.slice(0, size >> 1))
     const newest = keys.slice(-(size >> 2))

@@ -349,6 +349,8 @@ export class World {
     this.counts.add('stop-in-order')
     if (process === undefined) return
     process.soon(() => {
+      // A paused process can have been asked twice. Only the first stop ends it.
+      if (store.isStopping) return
       store.stop().then(
         () => {
           this.#onProcessExit(process)
