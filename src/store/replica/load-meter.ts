@@ -10,7 +10,8 @@ import { PagingReaders, type Scan } from './paging-readers.ts'
  * while it is busy. Recording a request only updates counters; the store calls `roll` about once per second.
  *
  * The unit is the operation, which costs about as much as a get of one key. A request counts one for each written key or
- * each `READ_KEYS_PER_OPERATION`, or one for each `OPERATION_BYTES`, whichever is more.
+ * each `READ_KEYS_PER_OPERATION`, or one for each `OPERATION_BYTES`, whichever is more. That of a paging reader counts
+ * only one, because no split would speed it up.
  */
 
 const OPERATION_BYTES = 4096
@@ -90,28 +91,24 @@ export class LoadMeter {
     this.#ingestMs = INGEST_MS
   }
 
-  /**
-   * Returns the operations that a follower reports for this read: none for a paging reader, which the leader could not
-   * recognise. `followerReads` are those of the follower reads that were reported with it.
-   */
+  /** Returns the operations of this read. `followerReads` are those of the follower reads that were reported with it. */
   read(keys: readonly Key[], followerReads = 0, records?: readonly (KvRecord | undefined)[]): number {
     let bytes = 0
     if (records !== undefined) for (const record of records) bytes += record?.value.length ?? 0
-    const operations = operationsOfRead(keys.length, bytes)
-    const isPaging = this.#paging.read(operations)
+    const cost = operationsOfRead(keys.length, bytes)
+    const operations = keys.length > 1 && this.#paging.read(cost) ? 1 : cost
     const due = this.#countRead(operations, followerReads)
-    if (due > 0) this.#sample(due, isPaging ? 'paging' : 'read', footprintOfRead(keys, records))
-    return isPaging ? 0 : operations
+    if (due > 0) this.#sample(due, 'read', footprintOfRead(keys, records))
+    return operations
   }
 
   /** Like `read`, for a page of `bytes`. An empty page is attributed to the scan's start. */
   scanned(scan: Scan, items: Footprint['items'], bytes: number, followerReads = 0): number {
-    const operations = operationsOfRead(items.length, bytes)
-    const isPaging = this.#paging.scanned(scan, items, operations)
+    const cost = operationsOfRead(items.length, bytes)
+    const operations = this.#paging.scanned(scan, items, cost) ? 1 : cost
     const due = this.#countRead(operations, followerReads)
-    if (due > 0)
-      this.#sample(due, isPaging ? 'paging' : 'scan', { items: items.length === 0 ? [{ key: scan.start }] : items })
-    return isPaging ? 0 : operations
+    if (due > 0) this.#sample(due, 'scan', { items: items.length === 0 ? [{ key: scan.start }] : items })
+    return operations
   }
 
   wrote(command: Uint8Array, result: KvResult): void {

@@ -3,7 +3,7 @@
  * before it asks for the next, so a split would give it nothing. Its samples cannot show that if it starts again and again.
  *
  * Requests do not name their reader. A page counts if it begins where a recent one ended, or where such a series began. An
- * index or a queue looks up what it has scanned, so scans within the page count too, and gets of up to twice its cost.
+ * index or a queue looks up what it has scanned, so batched gets of up to twice the page's cost count too.
  */
 import type { Key } from '../../../shard-map/index.ts'
 
@@ -22,8 +22,8 @@ interface Reader {
   /** Where its first page began. */
   readonly origin: Key | undefined
   readonly hasContinued: boolean
-  /** The first and last key of its latest page. */
-  readonly first: Key
+  /** The last two keys of its latest page. It may have read the last one only to see whether there are more. */
+  readonly lastButOne: Key
   readonly last: Key
 }
 
@@ -34,9 +34,8 @@ export class PagingReaders {
 
   /** Records a page that cost `operations`, and returns whether it belongs to a paging reader. */
   scanned(scan: Scan, items: readonly { readonly key: Key }[], operations: number): boolean {
-    const [first, last] = [items[0]?.key, items.at(-1)?.key]
-    if (first === undefined || last === undefined) return false
-    if (this.#readers.some((each) => revisits(each, scan))) return true
+    const [lastButOne, last] = [items.at(-2)?.key, items.at(-1)?.key]
+    if (lastButOne === undefined || last === undefined) return false
     const { reverse } = scan
     const origin = reverse ? scan.end : scan.start
     const position = this.#readers.findLastIndex(
@@ -44,14 +43,14 @@ export class PagingReaders {
     )
     const [reader] = position < 0 ? [] : this.#readers.splice(position, 1)
     const hasContinued = reader !== undefined && reader.origin !== origin
-    this.#readers.push({ reverse, origin: reader === undefined ? origin : reader.origin, hasContinued, first, last })
+    const first = reader === undefined ? origin : reader.origin
+    this.#readers.push({ reverse, origin: first, hasContinued, lastButOne, last })
     if (this.#readers.length > READERS_MAX) this.#readers.shift()
-    // A collection also gets its definition.
-    if (reader !== undefined) this.#lookupOperations = LOOKUPS_PER_PAGE * operations + 1
+    if (reader !== undefined) this.#lookupOperations = LOOKUPS_PER_PAGE * operations
     return reader !== undefined
   }
 
-  /** Like `scanned`, for a get. */
+  /** Like `scanned`, for a get of several keys. */
   read(operations: number): boolean {
     if (operations > this.#lookupOperations) return false
     this.#lookupOperations -= operations
@@ -59,14 +58,7 @@ export class PagingReaders {
   }
 }
 
-/** A reader may use only a part of a page, and continue within it. */
-function continues({ reverse, first, last }: Reader, origin: Key | undefined): boolean {
+function continues({ reverse, lastButOne, last }: Reader, origin: Key | undefined): boolean {
   if (origin === undefined) return false
-  return reverse ? last <= origin && origin <= first : first < origin && origin <= `${last}\0`
-}
-
-/** Whether the scan lies within the reader's latest page. */
-function revisits({ reverse, first, last }: Reader, { start, end }: Scan): boolean {
-  const [low, high] = reverse ? [last, first] : [first, last]
-  return low < high && start >= low && end !== undefined && end <= `${high}\0`
+  return reverse ? last <= origin && origin <= lastButOne : lastButOne < origin && origin <= `${last}\0`
 }

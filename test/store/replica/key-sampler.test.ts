@@ -292,8 +292,8 @@ test('keys are sampled in proportion to their operations, across and within requ
   assert.deepEqual(thirds, [1, 1, 1, 0])
 })
 
-test('a few paging readers yield no split key, and many do', () => {
-  const cutOf = (readers: number, reverse: boolean): string => {
+test('a few paging readers count one operation per request, and hide no other load', () => {
+  const hundredsOf = (readers: number, reverse: boolean, gets = 0): number => {
     const meter = new LoadMeter(new SeededRandom(readers))
     for (let page = 0; page < 3_000; page++) {
       // Each reader passes its own 1,000 keys again and again, and looks up those of each page.
@@ -305,15 +305,26 @@ test('a few paging readers yield no split key, and many do', () => {
         : { start: step === 0 ? name(from) : `${name(from - 1)}\0`, end: undefined }
       const items = (reverse ? keys.toReversed() : keys).map((key) => ({ key }))
       meter.scanned({ ...range, reverse }, items, 0)
+      for (let i = 0; i < gets; i++) meter.read([name(i)])
       meter.read(keys)
       if (page % 100 === 99) meter.roll(1_000)
     }
-    assert.equal(Math.round(meter.rates.readsPerSecond / 100), 18)
-    const middle = middleOfLoad(SHARD, meter.sampler?.stableParts() ?? [], PLAN_SETTINGS_DEFAULT)
-    return middle.ok ? 'split' : middle.code
+    return Math.round(meter.rates.readsPerSecond / 100)
   }
-  for (const reverse of [false, true])
-    assert.deepEqual([cutOf(1, reverse), cutOf(3, reverse), cutOf(8, reverse)], ['no-samples', 'no-samples', 'split'])
+  for (const reverse of [false, true]) {
+    assert.deepEqual([hundredsOf(1, reverse), hundredsOf(3, reverse), hundredsOf(8, reverse)], [2, 2, 18])
+    assert.equal(hundredsOf(1, reverse, 5), 7)
+  }
+})
+
+test('independent scans within an earlier page count their cost', () => {
+  const meter = new LoadMeter(new SeededRandom(1))
+  const scan = (from: number, length: number): number => {
+    const items = Array.from({ length }, (_, i) => ({ key: name(from + i) }))
+    return meter.scanned({ start: name(from), end: name(from + length), reverse: false }, items, 0)
+  }
+  scan(0, 1_000)
+  assert.deepEqual([scan(100, 120), scan(500, 120), scan(110, 120), scan(100, 120)], [10, 10, 10, 10])
 })
 
 test('sequential keys yield no split key, except between two sequences', () => {

@@ -21,9 +21,9 @@ export const LOAD_MUTANTS: readonly Mutant[] = [
   {
     id: 'split a shard for a paging reader',
     area: 'load',
-    file: 'src/store/replica/key-sampler.ts',
-    before: "kind === 'paging'",
-    after: 'kind === undefined',
+    file: 'src/store/replica/load-meter.ts',
+    before: 'this.#paging.scanned(scan, items, cost) ? 1 : cost',
+    after: 'cost',
     breaks: 'a split by load spreads the load',
   },
   {
