@@ -105,8 +105,8 @@ export class RangeBlock implements Bounds {
     this.bytes[WRITES] = 0
   }
 
-  /** Passes copies of the records within the bounds to `take` in the order of a scan, until it returns false. */
-  read({ start, end }: Bounds, reverse: boolean, take: (record: CachedRecord) => boolean): boolean {
+  /** Passes the records within the bounds to `take` in the order of a scan, until it returns false. It must copy the values. */
+  read({ start, end }: Bounds, reverse: boolean, take: (key: DataKey, value: Uint8Array) => boolean): boolean {
     const offsets = this.#offsets()
     const [from, to] = [this.#lowerBound(offsets, start), this.#lowerBound(offsets, end)]
     for (let i = from; i < to; i++) {
@@ -114,9 +114,7 @@ export class RangeBlock implements Bounds {
       const offset = offsets[position] as number
       const key = this.#keyAt(offset)
       const valueOffset = offset + RECORD_HEADER_BYTES + key.length
-      const value = Buffer.allocUnsafe((offsets[position + 1] as number) - valueOffset)
-      this.bytes.copy(value, 0, valueOffset, valueOffset + value.length)
-      if (!take([key, value])) return false
+      if (!take(key, this.bytes.subarray(valueOffset, offsets[position + 1]))) return false
     }
     return true
   }

@@ -5,7 +5,8 @@
  *
  * Life cycle of a range:
  * 1. A scan is observed if one from the same origin has missed recently, or if it may cross many tombstones. Its first
- *    records are collected, and so are concurrent writes. No page of a long scan repeats an origin, so it displaces nothing.
+ *    records are collected, and so are concurrent writes. A further page counts only if the one before it is cached, so
+ *    a long scan displaces nothing, and adds at most one page when it is repeated.
  * 2. If it succeeds, the range that it covered is cached, and those writes are applied to it. A page that exceeds the limits
  *    of a range is cached only in part, and only if it did cross many tombstones (see `FollowedScans`).
  * 3. Every later write is applied to it, in the turn in which it reaches the overlay. Flushes do not concern it.
@@ -127,17 +128,20 @@ export class RangeCache {
 
   /**
    * Copies the first records of the scan, until they exceed its `itemsMax` or `bytesMax`. Returns undefined if it does not
-   * begin in a cached range. An extension does not count as a use.
+   * begin in a cached range. So does a peek at a record above `bytesMax`. An extension does not count as a use.
    */
-  read(scan: DirectedScan, bytesMax: number, isExtension: boolean): CachedPart | undefined {
+  read(scan: DirectedScan, bytesMax: number, purpose: 'scan' | 'peek' | 'extension'): CachedPart | undefined {
     const { reverse, itemsMax } = scan
     let position = this.#find(scan, reverse)
     if (position < 0) return undefined
     const records: CachedRecord[] = []
     let bytes = 0
-    const take = (record: CachedRecord): boolean => {
-      bytes += record[0].length + record[1].length
-      return records.push(record) <= itemsMax && (bytes <= bytesMax || records.length < 2)
+    let isTooLarge = false
+    const take = (key: DataKey, value: Uint8Array): boolean => {
+      isTooLarge = purpose === 'peek' && value.length > bytesMax
+      if (isTooLarge) return false
+      bytes += key.length + value.length
+      return records.push([key, Buffer.from(value)]) <= itemsMax && (bytes <= bytesMax || records.length < 2)
     }
     let rest: Bounds | undefined = scan
     let followed: FollowedScan | undefined
@@ -145,8 +149,9 @@ export class RangeCache {
       const block = this.#table.at(position) as RangeBlock
       const own = this.#followed.get(block.followed)
       if (own !== undefined && haveSameOrigin(own.scan, scan)) followed = own
-      if (!isExtension) this.#use(position, block, own)
+      if (purpose !== 'extension') this.#use(position, block, own)
       const isWhole = block.read(rest, reverse, take)
+      if (isTooLarge) return undefined
       rest = boundsBeyond(rest, reverse, isWhole ? block : boundsUpTo(rest, reverse, lastKeyOf(records)))
       position = isWhole && rest !== undefined ? this.#find(rest, reverse) : -1
     }
@@ -264,6 +269,9 @@ export class RangeCache {
 
   #hasMissedBefore(scan: DirectedScan): boolean {
     if (!this.#hasShare || this.#observations.length >= OBSERVATIONS_MAX / 2) return false
+    // Every run of an export repeats the origins of its pages, which lie right after a key.
+    const previousKey = !scan.reverse && scan.start.endsWith('\0') ? scan.start.slice(0, -1) : undefined
+    if (previousKey !== undefined && this.#find({ start: previousKey, end: scan.start }, false) < 0) return false
     const slots = Math.min(RANGES_MAX, Math.ceil(this.#bytesMax / TYPICAL_RANGE_BYTES))
     return this.#doorkeeper.hasMissedBefore(fnv1a(originOf(scan), Number(scan.reverse)), slots)
   }

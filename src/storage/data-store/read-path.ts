@@ -154,7 +154,7 @@ export class ReadPath {
     const cached = this.#ranges.read(
       { start, end, reverse, itemsMax },
       Math.min(options.bytesMax, PEEKED_BYTES_MAX),
-      false,
+      'peek',
     )
     if (cached === undefined) return undefined
     const page = new PageBuilder(options)
@@ -177,7 +177,7 @@ export class ReadPath {
     // The limit of a page of keys or truncated values says little about the records that it needs.
     const isWhole = !options.keysOnly && options.headBytes === undefined
     const bytesMax = isWhole ? options.bytesMax : Math.max(options.bytesMax, RANGE_BYTES_MAX)
-    const cached = this.#ranges.read(scan, bytesMax, isExtension)
+    const cached = this.#ranges.read(scan, bytesMax, isExtension ? 'extension' : 'scan')
     const records = cached?.records ?? []
     let rest = options
     if (cached !== undefined) {

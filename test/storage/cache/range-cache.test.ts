@@ -272,13 +272,16 @@ test('without a share of the limit, only scans over tombstones are cached', asyn
   assert.deepEqual([await queue.scan(), await queue.scan(), queue.store.cache.bytes], [0, undefined, 0])
 })
 
-test('a long scan adds nothing to the cache, and neither does a repeated one with large pages', async (t) => {
+test('a long scan adds nothing to the cache, and neither does a repeated one', async (t) => {
   const queue = new Queue(t, await open(t), false)
   queue.put(0, 5_000)
   await cacheGroups(queue, 0, 1)
   const { bytes } = queue.store.cache
-  for (const itemsMax of [50, 1_000, 1_000, 1_000])
-    for (let next: ScanOptions | undefined = { ...queue.page, start: queue.keyAt(itemsMax + 7), itemsMax }; next;)
+  for (const itemsMax of [50, 50, 50, 1_000, 1_000, 1_000])
+    for (
+      let next: ScanOptions | undefined = { ...queue.page, start: `${queue.keyAt(itemsMax + 7)}\0`, itemsMax };
+      next;
+    )
       next = await checkPage(queue.store, queue.model, next)
   assert.deepEqual([queue.store.cache.bytes, await scanGroups(queue, 0, 1)], [bytes, 0])
 })
@@ -299,6 +302,8 @@ test('only a small page is copied without a reservation', async (t) => {
   assert.equal(queue.store.peekPage(queue.page)?.items.length, 20)
   queue.put(1_000, 1_020, 'x'.repeat(4_000))
   assert.deepEqual([queue.store.peekPage(queue.page), await queue.scan()], [undefined, undefined])
+  queue.put(1_000, 1_001, 'x'.repeat(100_000))
+  assert.equal(queue.store.peekPage({ ...queue.page, itemsMax: 1, keysOnly: true }), undefined)
 })
 
 test('ranges and records share the limit, and ranges in use or over tombstones outlast the others', async (t) => {

@@ -248,9 +248,9 @@ const ROWS: readonly Omit<Mutant, 'area'>[] = [
   },
   {
     id: 'hand out the memory of a cached range',
-    file: RANGE,
-    before: 'take([key, value])',
-    after: 'take([key, this.bytes.subarray(valueOffset, valueOffset + value.length)])',
+    file: 'src/storage/cache/range-cache.ts',
+    before: '[key, Buffer.from(value)]',
+    after: '[key, value]',
     breaks: EXACT,
   },
   {
