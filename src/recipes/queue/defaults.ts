@@ -33,6 +33,8 @@ export class DefaultedInput<Value> {
   readonly #parse: () => unknown
   readonly #kept: string | undefined
   #acceptsKept = false
+  /** The paths, as JSON, of the kept defaults that do not fit this version of the schema. They are stored anew. */
+  readonly #outdated = new Set<string>()
 
   /** `parse` returns a new copy each time, because a schema may change its input. */
   constructor(schema: Schema<Value, unknown>, parse: () => unknown, kept: string | undefined) {
@@ -55,14 +57,17 @@ export class DefaultedInput<Value> {
       const path = ['output', ...relative]
       const [parent, name] = [fieldAt(holder, path.slice(0, -1)), path.at(-1) as string]
       const generated = ownField(parent, name)
-      if (generated !== undefined && hasTypeOf(value, generated)) Reflect.set(parent as Fields, name, value)
+      if (generated === undefined) continue
+      if (hasTypeOf(value, generated)) Reflect.set(parent as Fields, name, value)
+      else this.#outdated.add(JSON.stringify(relative))
     }
     return holder.output
   }
 
   /** Returns the defaults to store, or undefined if there are no new ones. Those nearest to the top fill the limit first. */
   async toKeep(output: Value, inputBytes: number): Promise<string | undefined> {
-    const [input, kept] = [this.#withKept(), parseDefaults(this.#kept)]
+    const input = this.#withKept()
+    const kept = parseDefaults(this.#kept).filter(([path]) => !this.#outdated.has(JSON.stringify(path)))
     const keptPaths = new Set(kept.map(([path]) => JSON.stringify(path)))
     const isResized = Array.isArray(input) && Array.isArray(output) && input.length !== output.length
     const changed = (isResized ? [[[], output] as const] : changedFields(input, output)).filter(

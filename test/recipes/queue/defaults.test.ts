@@ -195,5 +195,6 @@ test('a later version of the schema gets its new field, and the kept defaults un
         isReversed ? [3, 2] : [2, 3],
       )
       if (!isReversed) assert.partialDeepStrictEqual(after, before)
+      assert.deepEqual(await takeRows(row.extend({ quantity: z.number() })), after)
     }
   }))
