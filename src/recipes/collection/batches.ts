@@ -7,6 +7,8 @@ import type { Catalog, Definition, Stored, Version } from './definition.ts'
 /** The default time for one batch, including its retries. */
 const STEP_MS = 30_000
 const BATCH_KEYS_MAX = LIMITS.scanPageItemsMax
+/** Batches grow beyond this only while they are quick, because a schema can take long over each record. */
+const SLOW_KEYS_MAX = BATCH_KEYS_MAX / 2
 const BATCH_BYTES_MAX = 4 * 1024 * 1024
 const RETRY_PAUSE_MS = 200
 
@@ -39,7 +41,9 @@ export interface Walk {
 export async function walk(catalog: Catalog, plan: Walk, options: RequestOptions): Promise<boolean> {
   let keysMax = Math.min(BATCH_KEYS_MAX, plan.keysMax ?? BATCH_KEYS_MAX)
   let { range } = plan
-  for (let limit = keysMax; ; limit = Math.min(keysMax, 2 * limit)) {
+  const { clock } = catalog.scope.world
+  for (let limit = Math.min(keysMax, SLOW_KEYS_MAX); ;) {
+    const startedMs = clock.nowMs()
     const items = await retrying(catalog, options, async (request) => {
       for (;;) {
         const found: EntryOf[] = []
@@ -75,6 +79,8 @@ export async function walk(catalog: Catalog, plan: Walk, options: RequestOptions
     })
     if (items === undefined || items.length === 0) return items !== undefined
     plan.onDone?.(items)
+    const isQuick = clock.nowMs() - startedMs < (options.timeout ?? STEP_MS) / 8
+    limit = Math.min(keysMax, 2 * limit, isQuick ? BATCH_KEYS_MAX : SLOW_KEYS_MAX)
     range = { ...range, start: Uint8Array.of(...present(items.at(-1), 'the last key').key, 0) }
   }
 }

@@ -1,9 +1,12 @@
 /** The life cycle of indexes: rolling deploys, builds, checks, repairs and removal. */
 import assert from 'node:assert/strict'
+import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { z } from 'zod'
 import type { Client } from '../../../src/client/index.ts'
 import { FlotillaError } from '../../../src/protocol/index.ts'
 import { Collection, type Progress } from '../../../src/recipes/index.ts'
+import { TestCluster } from '../../support/cluster/test-cluster.ts'
 import {
   assertClean,
   collectionTest,
@@ -570,3 +573,12 @@ collectionTest('maintenance rejects malformed arguments', async ({ users }) => {
       await assert.rejects(users[name](options as never), INVALID, `${name} ${JSON.stringify(options)}`)
   for (const name of ['', 'a/b', undefined]) await assert.rejects(users.dropIndex(name as never), INVALID)
 })
+
+test('a build and a check keep their batches small enough for a slow schema', () =>
+  TestCluster.with({ stores: 1 }, async ({ client: db }) => {
+    await new Collection(db, 'slow').putMany(numbered(1_600).map((id) => [id, { email: id }]))
+    const schema = z.object({ email: z.string() }).refine(() => sleep(50, true))
+    const slow = new Collection(db, 'slow', { schema, indexes: { email: { fields: ['email'] } } })
+    await slow.build()
+    assert.equal((await slow.check()).entries, 1_600)
+  }))
