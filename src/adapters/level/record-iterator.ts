@@ -10,7 +10,7 @@ import {
 } from '../../client/index.ts'
 import { FlotillaError } from '../../protocol/index.ts'
 import { awaitedTimers, systemClock } from '../../system/index.ts'
-import { type KeyRange, type KeySpace, rangeBeyond, rangeFrom } from './key-space.ts'
+import { type KeyRange, type KeySpace, rangeBeyond, rangeFrom, withoutEmptyBounds } from './key-space.ts'
 import { toLevelError } from './level-error.ts'
 
 /**
@@ -146,7 +146,7 @@ export class RecordIterator<Database> extends AbstractIterator<Database, Uint8Ar
 
   async #openView(): Promise<Readable> {
     const { client, range, hasSnapshots } = this.#source
-    const { start, end } = range
+    const { start, end } = withoutEmptyBounds(range)
     const isEmpty = this.limit === 0 || (end !== undefined && compareBytes(start, end) >= 0)
     try {
       if (hasSnapshots && !isEmpty) this.#snapshot = await takeSnapshot(client, range, this.#signal)
