@@ -1,6 +1,6 @@
 /** Counts and deletes key ranges in bounded steps, so that memory and the time per turn do not depend on their size. */
 import type { Key } from '../../shard-map/index.ts'
-import { assert, LIMITS } from '../base/index.ts'
+import { assert, contentHash, LIMITS, utf8Encode } from '../base/index.ts'
 import { type DeleteOrigin, errorValue, FlotillaError, type KeySpan, type UsageReply } from '../protocol/index.ts'
 import { IdempotentRetry } from './idempotent-retry.ts'
 import { deadlineOf, route, until } from './route.ts'
@@ -61,13 +61,14 @@ export async function deleteRange(
   end: Key | undefined,
   options: DeleteRangeOptions,
 ): Promise<DeleteRangeResponse> {
-  const { idempotencyKey, shouldContinue, limit = Number.POSITIVE_INFINITY } = options
-  if (idempotencyKey === undefined && Number.isFinite(limit)) throw unrepeatableLimit()
+  const { idempotencyKey, shouldContinue } = options
+  if (idempotencyKey === undefined && options.limit !== undefined) throw unrepeatableLimit()
+  const limit = (options.limit ?? Number.POSITIVE_INFINITY) - (options.deletedBefore ?? 0)
   const deadlineMs = deadlineOf(context, options)
+  const ofRange = fingerprintOf(sliceCommand(0, start, end))
+  const fingerprint = options.limit === undefined ? ofRange : contentHash(utf8Encode(`${ofRange} ${options.limit}`))
   const whole =
-    idempotencyKey === undefined
-      ? undefined
-      : new IdempotentRetry(idempotencyKey, fingerprintOf(sliceCommand(0, start, end)), context.time)
+    idempotencyKey === undefined ? undefined : new IdempotentRetry(idempotencyKey, fingerprint, context.time)
   const origin = { start, end, ...options.caller }
   let deleted = 0
   let from: Key | undefined = options.from ?? start

@@ -232,6 +232,8 @@ export interface DeleteRangeOptions extends WriteCallOptions {
   }
   /** The most keys to delete. It requires `idempotencyKey`, because a repeated request would delete further keys. */
   readonly limit?: number | undefined
+  /** The keys that earlier calls have deleted towards `limit`. */
+  readonly deletedBefore?: number
   /** Resumes at the `next` of an earlier call for the same range. */
   readonly from?: Key | undefined
   /**

@@ -57,6 +57,10 @@ testBothClients('a range delete with a limit', {
       await assert.rejects(inner.deleteRange({ start: 'a', limit, idempotencyKey: 'bad' }), INVALID)
     for (let i = 0; i < 2; i++)
       assert.equal(await inner.deleteRange({ start: 'a', limit: 2, idempotencyKey: 'twice' }), 2)
+    for (const other of [{ limit: 1 }, { limit: 3 }, {}])
+      await assert.rejects(inner.deleteRange({ start: 'a', ...other, idempotencyKey: 'twice' }), {
+        code: 'IDEMPOTENCY_KEY_REUSED',
+      })
     assert.deepEqual(await keysOf(inner), ['c', 'd'])
   },
 
@@ -71,6 +75,12 @@ testBothClients('a range delete with a limit', {
 })
 
 testBothClients('a level iterator', {
+  async 'over the empty key alone returns nothing, also in a namespace'(db) {
+    const level = new FlotillaLevel(db.namespace('n/'), { prefix: '' })
+    await level.put('a', '1')
+    assert.deepEqual([await level.keys({ lte: '' }).all(), await level.keys({ lte: '' }).next()], [[], undefined])
+  },
+
   async 'takes no snapshot if one read of one shard gives its whole result'(db) {
     const inner = db.namespace('n/')
     await fill(inner, ['a', 'b', 'c'])

@@ -260,8 +260,8 @@ export class HttpBackend implements Backend {
     if (end !== undefined && start >= end) return 0
     // The audit log groups the requests of a delete by their id.
     const headers = { 'request-id': randomName() }
-    const request = { method: 'DELETE', path: `/kv?${rangeQuery(start, end)}`, headers, isWrite: true }
-    return await this.#sumPages(request, 'deleted', call, limit)
+    const path = `/kv?${rangeQuery(start, end)}${limit === undefined ? '' : `&limit=${limit}`}`
+    return await this.#sumPages({ method: 'DELETE', path, headers, isWrite: true }, 'deleted', call)
   }
 
   async batch(
@@ -476,15 +476,11 @@ export class HttpBackend implements Backend {
   }
 
   /** Runs a range operation as a series of short requests, so that no timeout depends on the size of the range. */
-  async #sumPages(request: Request, field: 'count' | 'deleted', call: CallContext, limit?: number): Promise<number> {
+  async #sumPages(request: Request, field: 'count' | 'deleted', call: CallContext): Promise<number> {
     let total = 0
     try {
       for (let cursor = ''; ;) {
-        const left = limit === undefined ? '' : `&limit=${limit - total}`
-        const { response } = await this.#send(
-          { ...request, path: `${request.path}&partial=true${left}${cursor}` },
-          call,
-        )
+        const { response } = await this.#send({ ...request, path: `${request.path}&partial=true${cursor}` }, call)
         total += numberOf(response, field, request.isWrite)
         const next = response.json?.next
         if (typeof next !== 'string') return total

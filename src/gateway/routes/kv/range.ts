@@ -127,7 +127,7 @@ export function rangeRoutes(): RouteDefinition[] {
         {
           in: 'query',
           name: 'limit',
-          description: 'The most keys that this request deletes, in ascending order; requires Idempotency-Key',
+          description: 'The most keys to delete, in ascending order and over all parts; requires Idempotency-Key',
           schema: z.int().min(1).max(LIMITS.rangeDeleteLimitMax),
         },
         partial,
@@ -219,8 +219,12 @@ export async function deleteKeys(exchange: Exchange): Promise<void> {
     const other = rangeOf(spaced)
     await rejectAmbiguousDelete(exchange, other.start, other.end)
   }
-  const identity = JSON.stringify([start, end ?? null, 'delete'])
-  const from = resume({ range: { start, end }, reverse: false, identity }, query).start
+  const identity = JSON.stringify([start, end ?? null, 'delete', ...(limit === undefined ? [] : [limit])])
+  // With a limit, a cursor begins with the number of keys that were deleted before it.
+  const countChars = limit === undefined ? 0 : String(limit).length
+  const from = resume({ range: { start, end }, reverse: false, identity }, query, countChars).start
+  const cursor = query.text('cursor')
+  const deletedBefore = cursor === undefined ? 0 : Number(decodeCursor(identity, cursor).slice(0, countChars))
   const shouldContinue = pacingOf(exchange)
   let response: DeleteRangeResponse = { deleted: 0 }
   if (!isEmptyRange({ start, end })) {
@@ -237,6 +241,7 @@ export async function deleteKeys(exchange: Exchange): Promise<void> {
           ...options,
           from,
           limit,
+          deletedBefore,
           shouldContinue,
           caller,
         }),
@@ -244,7 +249,8 @@ export async function deleteKeys(exchange: Exchange): Promise<void> {
     )
   }
   const { deleted } = response
-  const next = response.next === undefined ? null : encodeCursor(identity, response.next)
+  const count = limit === undefined ? '' : String(deletedBefore + deleted).padStart(countChars, '0')
+  const next = response.next === undefined ? null : encodeCursor(identity, count + response.next)
   exchange.sendJson(200, query.boolean('partial') ? { deleted, next } : { deleted })
 }
 
@@ -313,10 +319,14 @@ export function rangeBetween(prefix: Key = '', from: Key = '', to?: Key): KeyRan
 }
 
 /** The remainder of the range after the cursor. */
-function resume({ range, reverse, identity }: Pick<Listing, 'range' | 'reverse' | 'identity'>, query: Query): KeyRange {
+function resume(
+  { range, reverse, identity }: Pick<Listing, 'range' | 'reverse' | 'identity'>,
+  query: Query,
+  skippedChars = 0,
+): KeyRange {
   const cursor = query.text('cursor')
   if (cursor === undefined) return range
-  const position = decodeCursor(identity, cursor)
+  const position = decodeCursor(identity, cursor).slice(skippedChars)
   const isInside = position >= range.start && (range.end === undefined || position <= range.end)
   if (!isInside) throw invalidArgument('the cursor is outside the queried range')
   return remainderFrom(range, position, reverse)

@@ -324,3 +324,25 @@ test('DELETE /kv removes an explicit range', async (t) => {
   }
   await h.problem('/kv?prefix=a', { method: 'DELETE', headers: { 'if-match': '*' } }, 400, 'INVALID_ARGUMENT')
 })
+
+test('the cursor of a limited delete carries the number of keys that are already deleted', async (t) => {
+  const h = await startHarness(t)
+  const responses = [{ deleted: 7, next: 'a7' }, { deleted: 100, next: 'a9' }, { deleted: 13 }]
+  const deleteRange = t.mock.method(h.router, 'deleteRange', async () => responses.shift())
+  const init = { method: 'DELETE', headers: { 'idempotency-key': 'once' } }
+  for (let cursor = ''; responses.length > 0;) {
+    const { next } = (await (await h.ask(`/kv?prefix=a&limit=120&partial=true${cursor}`, init)).json()) as {
+      next: string
+    }
+    cursor = `&cursor=${next}`
+    if (responses.length > 0) await h.problem(`/kv?prefix=a&limit=113${cursor}`, init, 400, 'INVALID_ARGUMENT')
+  }
+  assert.partialDeepStrictEqual(
+    deleteRange.mock.calls.map((call) => call.arguments[2]),
+    [
+      { limit: 120, deletedBefore: 0, from: 'a' },
+      { limit: 120, deletedBefore: 7, from: 'a7' },
+      { limit: 120, deletedBefore: 107, from: 'a9' },
+    ],
+  )
+})
