@@ -248,7 +248,7 @@ const ROWS: readonly Omit<Mutant, 'area'>[] = [
   },
   {
     id: 'hand out the memory of a cached range',
-    file: 'src/storage/cache/range-cache.ts',
+    file: RANGES,
     before: '[key, Buffer.from(value)]',
     after: '[key, value]',
     breaks: EXACT,
