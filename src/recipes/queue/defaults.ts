@@ -33,7 +33,7 @@ export class DefaultedInput<Value> {
   readonly #parse: () => unknown
   readonly #kept: string | undefined
   #acceptsKept = false
-  /** The paths, as JSON, of the kept defaults that do not fit this version of the schema. They are stored anew. */
+  /** The paths, as JSON, at which no kept default fits this version of the schema. It gets one of its own there. */
   readonly #outdated = new Set<string>()
 
   /** `parse` returns a new copy each time, because a schema may change its input. */
@@ -53,22 +53,26 @@ export class DefaultedInput<Value> {
   /** Replaces the generated fields of `output` with the kept ones, unless another version of the schema has another type. */
   restore(output: Value): Value {
     const holder = { output }
+    const restored = new Set<string>()
     for (const [relative, value] of parseDefaults(this.#kept)) {
       const path = ['output', ...relative]
       const [parent, name] = [fieldAt(holder, path.slice(0, -1)), path.at(-1) as string]
       const generated = ownField(parent, name)
       if (generated === undefined) continue
-      if (hasTypeOf(value, generated)) Reflect.set(parent as Fields, name, value)
-      else this.#outdated.add(JSON.stringify(relative))
+      const fits = hasTypeOf(value, generated)
+      if (fits) Reflect.set(parent as Fields, name, value)
+      const paths = fits ? restored : this.#outdated
+      paths.add(JSON.stringify(relative))
     }
+    for (const path of restored) this.#outdated.delete(path)
     return holder.output
   }
 
   /** Returns the defaults to store, or undefined if there are no new ones. Those nearest to the top fill the limit first. */
   async toKeep(output: Value, inputBytes: number): Promise<string | undefined> {
     const input = this.#withKept()
-    const kept = parseDefaults(this.#kept).filter(([path]) => !this.#outdated.has(JSON.stringify(path)))
-    const keptPaths = new Set(kept.map(([path]) => JSON.stringify(path)))
+    const kept = parseDefaults(this.#kept)
+    const keptPaths = new Set(kept.map(([path]) => JSON.stringify(path))).difference(this.#outdated)
     const isResized = Array.isArray(input) && Array.isArray(output) && input.length !== output.length
     const changed = (isResized ? [[[], output] as const] : changedFields(input, output)).filter(
       ([path]) => !keptPaths.has('[]') && !path.some((_, i) => keptPaths.has(JSON.stringify(path.slice(0, i + 1)))),
@@ -193,10 +197,13 @@ function isConversion(given: unknown, value: unknown): boolean {
   return typeof value !== 'object' && String(given).trim() === String(value)
 }
 
-/** A later version of the schema may return another type, or more fields in the elements of an array. */
+/** A later version of the schema may return another type, or more fields. */
 function hasTypeOf(kept: unknown, generated: unknown): boolean {
+  if (kept === null || generated === null) return true
   if (Object(kept).constructor !== Object(generated).constructor) return false
-  return !Array.isArray(generated) || fieldNamesOf(generated).isSubsetOf(fieldNamesOf(kept))
+  if (!fieldNamesOf(generated).isSubsetOf(fieldNamesOf(kept))) return false
+  if (!isRecord(kept)) return true
+  return Object.keys(kept).every((name) => hasTypeOf(kept[name], ownField(generated, name) ?? null))
 }
 
 function fieldNamesOf(value: unknown, depth = 0, names = new Set<string>()): Set<string> {

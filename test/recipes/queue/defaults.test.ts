@@ -198,3 +198,43 @@ test('a later version of the schema gets its new field, and the kept defaults un
       assert.deepEqual(await takeRows(row.extend({ quantity: z.number() })), after)
     }
   }))
+
+test('workers whose schemas give a default different types each keep their own', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const raw = new Queue(db, 'q')
+    await raw.push('{}')
+    const schemas: z.ZodType[] = [z.object({ key }), z.object({ key: z.number().default(Math.random) })]
+    const values: unknown[] = []
+    for (const schema of [...schemas, ...schemas]) {
+      const job = await take(raw.json(schema))
+      values.push(job.value)
+      await job.giveBack()
+    }
+    assert.deepEqual(values.slice(2), values.slice(0, 2))
+  }))
+
+test('a generated value stays although later validations give null', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    let validations = 0
+    const schema = z.object({ id: z.null().transform(() => (validations++ === 0 ? randomUUID() : null)) })
+    const raw = new Queue(db, 'q')
+    await raw.push('{"id":null}')
+    const values = await valuesOfOneJob(raw.json(schema))
+    assert.deepEqual(values, Array(5).fill(values[0]))
+  }))
+
+test('a later version of the schema gets the types and fields of its own default object', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const raw = new Queue(db, 'q')
+    await raw.push('{}')
+    const takeMeta = async (fields: z.ZodRawShape): Promise<Record<string, unknown>> => {
+      const job = await take(raw.json(z.object({ meta: z.object(fields).prefault({}) })))
+      await job.giveBack()
+      return job.value.meta
+    }
+    const first = await takeMeta({ key })
+    assert.deepEqual(await takeMeta({ key, priority: z.number().default(2) }), { ...first, priority: 2 })
+    const numbered = { key: z.number().default(Math.random) }
+    const changed = await takeMeta(numbered)
+    assert.deepEqual([typeof changed.key, await takeMeta(numbered)], ['number', changed])
+  }))
