@@ -5,7 +5,7 @@
  *
  * Life cycle of a range:
  * 1. A scan is observed if one from the same origin has missed recently, or if it may cross many tombstones. Its first
- *    records are collected, and so are concurrent writes. A further page counts only if the one before it is cached, so
+ *    records are collected, and so are concurrent writes. A page that continues an uncached one does not count, so
  *    a long scan displaces nothing, and adds at most one page when it is repeated.
  * 2. If it succeeds, the range that it covered is cached, and those writes are applied to it. A page that exceeds the limits
  *    of a range is cached only in part, and only if it did cross many tombstones (see `FollowedScans`).
@@ -20,7 +20,7 @@
  */
 import { fnv1a, lowerBound } from '../../base/index.ts'
 import { inRange, USER_KEYS_END } from '../data-keys.ts'
-import type { DataKey, SortedRun } from '../data-store.ts'
+import type { DataKey, ScanPage, SortedRun } from '../data-store.ts'
 import type { OverlaySlice } from '../overlay/overlay-scan.ts'
 import { Doorkeeper } from './doorkeeper.ts'
 import { type DirectedScan, type FollowedScan, FollowedScans, haveSameOrigin, originOf } from './followed-scans.ts'
@@ -54,6 +54,8 @@ const CACHE_SHARE = 1 / 4
 const TYPICAL_RANGE_BYTES = 2048
 /** The cost of a range without records, in records. */
 const RANGE_KEYS = 8
+/** The most origins at which uncached pages are expected to continue. */
+const CONTINUATIONS_MAX = 512
 /** The most adjacent ranges that one scan reads. */
 const ADJACENT_MAX = 16
 /** Every write is compared with each observed scan. Half of them are reserved for scans over tombstones. */
@@ -103,6 +105,8 @@ export class RangeCache {
   readonly #bytesMax: number
   readonly #followed: FollowedScans
   readonly #doorkeeper = new Doorkeeper()
+  /** Oldest first. */
+  readonly #continuations = new Set<DataKey>()
   #table: RangeTable
   #observations: Observation[] = []
 
@@ -176,6 +180,17 @@ export class RangeCache {
     } else {
       observation.records.push([key, value])
       observation.recordBytes += weigh(key, value)
+    }
+  }
+
+  /** Receives the page of a scan that was not observed. Its reader may have read the last key only to see if there are more. */
+  skip({ reverse }: DirectedScan, { items, more }: ScanPage): void {
+    if (!more || !this.#hasShare) return
+    const origins = this.#continuations
+    for (const { key } of items.slice(-2)) origins.add(reverse ? key : `${key}\0`)
+    for (const origin of origins) {
+      if (origins.size <= CONTINUATIONS_MAX) break
+      origins.delete(origin)
     }
   }
 
@@ -269,9 +284,7 @@ export class RangeCache {
 
   #hasMissedBefore(scan: DirectedScan): boolean {
     if (!this.#hasShare || this.#observations.length >= OBSERVATIONS_MAX / 2) return false
-    // Every run of an export repeats the origins of its pages, which lie right after a key.
-    const previousKey = !scan.reverse && scan.start.endsWith('\0') ? scan.start.slice(0, -1) : undefined
-    if (previousKey !== undefined && this.#find({ start: previousKey, end: scan.start }, false) < 0) return false
+    if (this.#continuations.delete(originOf(scan))) return false
     const slots = Math.min(RANGES_MAX, Math.ceil(this.#bytesMax / TYPICAL_RANGE_BYTES))
     return this.#doorkeeper.hasMissedBefore(fnv1a(originOf(scan), Number(scan.reverse)), slots)
   }

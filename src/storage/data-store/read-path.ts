@@ -187,10 +187,21 @@ export class ReadPath {
     }
     const slice = this.#capture(rest)
     const observation = this.#ranges.observe(scan, cached?.followed, slice)
-    if (observation === undefined) return this.#merge(slice, rest, page)
+    if (observation === undefined) return this.#mergeUnobserved(scan, slice, rest, page)
     page.onRecord = (key, value) => this.#ranges.collect(observation, key, value)
     for (const [key, value] of records) page.onRecord(key, value)
     return this.#mergeObserved(observation, rest, page)
+  }
+
+  async #mergeUnobserved(
+    scan: DirectedScan,
+    slice: OverlaySlice,
+    options: ScanOptions,
+    page: PageBuilder,
+  ): Promise<ScanPage> {
+    const result = await this.#merge(slice, options, page)
+    this.#ranges.skip(scan, result)
+    return result
   }
 
   async #mergeObserved(observation: Observation, options: ScanOptions, page: PageBuilder): Promise<ScanPage> {

@@ -272,18 +272,34 @@ test('without a share of the limit, only scans over tombstones are cached', asyn
   assert.deepEqual([await queue.scan(), await queue.scan(), queue.store.cache.bytes], [0, undefined, 0])
 })
 
-test('a long scan adds nothing to the cache, and neither does a repeated one', async (t) => {
+test('a long scan adds nothing to the cache, and neither does a repeated one with large pages', async (t) => {
   const queue = new Queue(t, await open(t), false)
   queue.put(0, 5_000)
   await cacheGroups(queue, 0, 1)
   const { bytes } = queue.store.cache
-  for (const itemsMax of [50, 50, 50, 1_000, 1_000, 1_000])
-    for (
-      let next: ScanOptions | undefined = { ...queue.page, start: `${queue.keyAt(itemsMax + 7)}\0`, itemsMax };
-      next;
-    )
+  for (const itemsMax of [50, 1_000, 1_000, 1_000])
+    for (let next: ScanOptions | undefined = { ...queue.page, start: queue.keyAt(itemsMax + 7), itemsMax }; next;)
       next = await checkPage(queue.store, queue.model, next)
   assert.deepEqual([queue.store.cache.bytes, await scanGroups(queue, 0, 1)], [bytes, 0])
+})
+
+for (const reverse of [false, true])
+  test(`each repetition of a long ${reverse ? 'reverse' : 'forward'} scan caches one more page`, async (t) => {
+    const queue = new Queue(t, await open(t), reverse)
+    queue.put(0, 1_000)
+    const misses: number[] = []
+    for (let pass = 0; pass < 4; pass++) {
+      const before = queue.iterators.length
+      for (let next: ScanOptions | undefined = queue.page; next;) next = await checkPage(queue.store, queue.model, next)
+      misses.push(queue.iterators.length - before)
+    }
+    assert.deepEqual(misses, [50, 50, 49, 48])
+  })
+
+test('a repeated scan that starts right after a key is cached', async (t) => {
+  const queue = await queueOf(t, false)
+  const scan = (): Promise<number | undefined> => queue.scan({ start: `${queue.keyAt(1_200)}\0` })
+  assert.deepEqual([await scan(), await scan(), await scan()], [1_200, 1_200, undefined])
 })
 
 test('a range that is only written is given up', async (t) => {
