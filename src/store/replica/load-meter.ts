@@ -95,8 +95,7 @@ export class LoadMeter {
   read(keys: readonly Key[], followerReads = 0, records?: readonly (KvRecord | undefined)[]): number {
     let bytes = 0
     if (records !== undefined) for (const record of records) bytes += record?.value.length ?? 0
-    const cost = operationsOfRead(keys.length, bytes)
-    const operations = keys.length > 1 && this.#paging.read(cost) ? 1 : cost
+    const operations = keys.length > 1 && this.#paging.read(keys.length) ? 1 : operationsOfRead(keys.length, bytes)
     const due = this.#countRead(operations, followerReads)
     if (due > 0) this.#sample(due, 'read', footprintOfRead(keys, records))
     return operations
@@ -104,8 +103,7 @@ export class LoadMeter {
 
   /** Like `read`, for a page of `bytes`. An empty page is attributed to the scan's start. */
   scanned(scan: Scan, items: Footprint['items'], bytes: number, followerReads = 0): number {
-    const cost = operationsOfRead(items.length, bytes)
-    const operations = this.#paging.scanned(scan, items, cost) ? 1 : cost
+    const operations = this.#paging.scanned(scan, items) ? 1 : operationsOfRead(items.length, bytes)
     const due = this.#countRead(operations, followerReads)
     if (due > 0) this.#sample(due, 'scan', { items: items.length === 0 ? [{ key: scan.start }] : items })
     return operations

@@ -3,13 +3,13 @@
  * before it asks for the next, so a split would give it nothing. Its samples cannot show that if it starts again and again.
  *
  * Requests do not name their reader. A page counts if it begins where a recent one ended, or where such a series began. An
- * index or a queue looks up what it has scanned, so batched gets of up to twice the page's cost count too.
+ * index or a queue looks up what it has scanned, so batched gets of up to twice the page's keys count too.
  */
 import type { Key } from '../../../shard-map/index.ts'
 
 /** More readers at once displace each other here, and count as independent load, which a split can spread. */
 const READERS_MAX = 4
-const LOOKUPS_PER_PAGE = 2
+const LOOKUPS_PER_KEY = 2
 
 export interface Scan {
   readonly start: Key
@@ -30,10 +30,10 @@ interface Reader {
 export class PagingReaders {
   /** Least recently seen first. */
   readonly #readers: Reader[] = []
-  #lookupOperations = 0
+  #lookupKeys = 0
 
-  /** Records a page that cost `operations`, and returns whether it belongs to a paging reader. */
-  scanned(scan: Scan, items: readonly { readonly key: Key }[], operations: number): boolean {
+  /** Records a page, and returns whether it belongs to a paging reader. */
+  scanned(scan: Scan, items: readonly { readonly key: Key }[]): boolean {
     const [lastButOne, last] = [items.at(-2)?.key, items.at(-1)?.key]
     if (lastButOne === undefined || last === undefined) return false
     const { reverse } = scan
@@ -46,14 +46,14 @@ export class PagingReaders {
     const first = reader === undefined ? origin : reader.origin
     this.#readers.push({ reverse, origin: first, hasContinued, lastButOne, last })
     if (this.#readers.length > READERS_MAX) this.#readers.shift()
-    if (reader !== undefined) this.#lookupOperations = LOOKUPS_PER_PAGE * operations
+    if (reader !== undefined) this.#lookupKeys = LOOKUPS_PER_KEY * items.length
     return reader !== undefined
   }
 
   /** Like `scanned`, for a get of several keys. */
-  read(operations: number): boolean {
-    if (operations > this.#lookupOperations) return false
-    this.#lookupOperations -= operations
+  read(keys: number): boolean {
+    if (keys > this.#lookupKeys) return false
+    this.#lookupKeys -= keys
     return true
   }
 }

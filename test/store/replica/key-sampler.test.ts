@@ -317,6 +317,17 @@ test('a few paging readers count one operation per request, and hide no other lo
   }
 })
 
+test('the lookups of a paging reader count one operation, however large the records are', () => {
+  const meter = new LoadMeter(new SeededRandom(1))
+  const pageFrom = (from: number, start: string): number => {
+    const keys = Array.from({ length: 100 }, (_, i) => name(from + i))
+    const items = keys.map((key) => ({ key }))
+    const records = keys.map(() => ({ value: new Uint8Array(4_096), revision: 1 }))
+    return meter.scanned({ start, end: undefined, reverse: false }, items, 0) + meter.read(keys, 0, records)
+  }
+  assert.deepEqual([pageFrom(0, ''), pageFrom(100, `${name(99)}\0`)], [109, 2])
+})
+
 test('independent scans within an earlier page count their cost', () => {
   const meter = new LoadMeter(new SeededRandom(1))
   const scan = (from: number, length: number): number => {

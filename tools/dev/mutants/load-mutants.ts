@@ -22,8 +22,8 @@ export const LOAD_MUTANTS: readonly Mutant[] = [
     id: 'split a shard for a paging reader',
     area: 'load',
     file: 'src/store/replica/load-meter.ts',
-    before: 'this.#paging.scanned(scan, items, cost) ? 1 : cost',
-    after: 'cost',
+    before: 'this.#paging.scanned(scan, items) ? 1 : ',
+    after: '',
     breaks: 'a split by load spreads the load',
   },
   {
