@@ -21,6 +21,8 @@ const DEPTH_MAX = 64
 /** A random choice among few values often repeats, so a small job with a synchronous schema is validated several times. */
 const REPEATS_MAX = 12
 const REPEATED_BYTES_MAX = 16 * 1024
+/** The most defaults of different types that are kept for one field. */
+const VERSIONS_MAX = 4
 /** A Unix time, a year or a time of day. The clock may not advance between validations. */
 const TIME = /\d{9}|(?<!\d)2[01]\d\d|\d:\d\d/
 /** The only fields of the objects that stand for dates and big integers. */
@@ -72,11 +74,13 @@ export class DefaultedInput<Value> {
   async toKeep(output: Value, inputBytes: number): Promise<string | undefined> {
     const input = this.#withKept()
     const kept = parseDefaults(this.#kept)
-    const keptPaths = new Set(kept.map(([path]) => JSON.stringify(path))).difference(this.#outdated)
+    const versions = Map.groupBy(kept, ([path]) => JSON.stringify(path))
+    const keptPaths = new Set(versions.keys())
+    for (const path of this.#outdated) if ((versions.get(path)?.length ?? 0) < VERSIONS_MAX) keptPaths.delete(path)
+    const isNew = ([path]: Default): boolean =>
+      !keptPaths.has('[]') && !path.some((_, i) => keptPaths.has(JSON.stringify(path.slice(0, i + 1))))
     const isResized = Array.isArray(input) && Array.isArray(output) && input.length !== output.length
-    const changed = (isResized ? [[[], output] as const] : changedFields(input, output)).filter(
-      ([path]) => !keptPaths.has('[]') && !path.some((_, i) => keptPaths.has(JSON.stringify(path.slice(0, i + 1)))),
-    )
+    const changed = (isResized ? [[[], output] as const] : changedFields(input, output)).filter(isNew)
     let constant = changed
     let varying: Default[] = []
     let repeats = Math.min(REPEATS_MAX, Math.ceil(REPEATED_BYTES_MAX / inputBytes))
@@ -85,16 +89,17 @@ export class DefaultedInput<Value> {
       // An asynchronous schema may send requests.
       if (isPromise(result)) repeats = 0
       const other = (await result)?.value
-      const groups = Map.groupBy(constant, ([path, value]) => isSame(value, fieldAt(other, path)))
+      const compared = constant.flatMap((each) => differingParts(each, fieldAt(other, each[0])))
+      const groups = Map.groupBy(compared, ([path, value]) => isSame(value, fieldAt(other, path)))
       constant = groups.get(true) ?? []
       varying = varying.concat(groups.get(false) ?? [])
     }
     const job = new Comparison(input, output)
-    const found = job.withWholeArrays(varying.concat(constant.filter((each) => job.mayBeTime(each))), changed, varying)
+    const found = job.withWholeArrays(varying.concat(constant.flatMap((each) => job.timesIn(each))), changed, varying)
     const entries = kept.flatMap((each) => encode(each) ?? [])
     const keptCount = entries.length
     let chars = `[${entries}]`.length
-    for (const each of found.sort(([one], [other]) => one.length - other.length)) {
+    for (const each of found.filter(isNew).sort(([one], [other]) => one.length - other.length)) {
       const entry = encode(each)
       if (entry === undefined || chars + entry.length >= LIMITS.jobDefaultsCharsMax) continue
       entries.push(entry)
@@ -143,8 +148,14 @@ class Comparison {
     this.#output = output
   }
 
+  /** Returns the fields of a default that may be times. */
+  timesIn(whole: Default): Default[] {
+    if (!this.#mayBeTime(whole)) return []
+    return isRecord(whole[1]) ? fieldsOf(whole).flatMap((each) => this.timesIn(each)) : [whole]
+  }
+
   /** Only in an array can a generated time take the position of a given value. */
-  mayBeTime([path, value]: Default): boolean {
+  #mayBeTime([path, value]: Default): boolean {
     const given = fieldAt(this.#input, path)
     if (given == null) return TIME.test(encode(value) ?? '')
     if (isConversion(given, value) || this.#arrayOf(path) === undefined) return false
@@ -197,23 +208,35 @@ function isConversion(given: unknown, value: unknown): boolean {
   return typeof value !== 'object' && String(given).trim() === String(value)
 }
 
-/** A later version of the schema may return another type, or more fields. */
-function hasTypeOf(kept: unknown, generated: unknown): boolean {
-  if (kept === null || generated === null) return true
-  if (Object(kept).constructor !== Object(generated).constructor) return false
-  if (!fieldNamesOf(generated).isSubsetOf(fieldNamesOf(kept))) return false
-  if (!isRecord(kept)) return true
-  return Object.keys(kept).every((name) => hasTypeOf(kept[name], ownField(generated, name) ?? null))
+/** Divides an object that varies into its fields, so that a later version of the schema supplies the constant ones. */
+function differingParts(whole: Default, other: unknown): Default[] {
+  const [, value] = whole
+  if (!isRecord(value) || !isRecord(other) || isSame(value, other)) return [whole]
+  const names = Object.keys(value)
+  if (names.length !== Object.keys(other).length || !names.every((name) => Object.hasOwn(other, name))) return [whole]
+  return fieldsOf(whole).flatMap((field) => differingParts(field, ownField(other, field[0].at(-1) as string)))
 }
 
-function fieldNamesOf(value: unknown, depth = 0, names = new Set<string>()): Set<string> {
+function fieldsOf([path, value]: Default): Default[] {
+  return Object.keys(value as Fields).map((name) => [[...path, name], ownField(value, name)])
+}
+
+/** A later version of the schema may return another type, also in the elements of an array, or add a field to them. */
+function hasTypeOf(kept: unknown, generated: unknown): boolean {
+  return Array.isArray(generated) ? typesIn(generated).isSubsetOf(typesIn(kept)) : typeOf(kept) === typeOf(generated)
+}
+
+/** The types at each path, without the positions in arrays. */
+function typesIn(value: unknown, place = '', depth = 0, types = new Set<string>()): Set<string> {
+  if (value !== undefined) types.add(`${place}:${typeOf(value)}`)
   if (depth < DEPTH_MAX && (Array.isArray(value) || isRecord(value)))
-    for (const name of Object.keys(value)) {
-      const field = ownField(value, name)
-      if (isRecord(value) && field !== undefined) names.add(name)
-      fieldNamesOf(field, depth + 1, names)
-    }
-  return names
+    for (const name of Object.keys(value))
+      typesIn(ownField(value, name), `${place}.${Array.isArray(value) ? '' : name}`, depth + 1, types)
+  return types
+}
+
+function typeOf(value: unknown): string {
+  return Object.prototype.toString.call(value)
 }
 
 /** A date counts as its milliseconds. A value that could not be stored has none. */

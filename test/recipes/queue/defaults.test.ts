@@ -131,6 +131,16 @@ const TWO = [{ n: 0 }, { n: 1 }]
 
 for (const [name, schema, job] of [
   ['a job that is an array', z.array(z.object({ id: filled, key })), [{ id: '' }]],
+  [
+    'an object with generated names',
+    rowsOf(z.array(z.string()).transform((all) => Object.fromEntries(all.map((each) => [randomUUID(), each])))),
+    { rows: ['a'] },
+  ],
+  [
+    'a generated object',
+    z.object({ meta: z.object({ key, at: z.number().default(() => Math.floor(Date.now() / 1_000)) }).prefault({}) }),
+    {},
+  ],
   ['a job that is sorted at random', keyed.transform(byKey), TWO],
   ['a job that is filtered', keyed.transform((all) => all.slice(1)), TWO],
   [
@@ -213,15 +223,20 @@ test('workers whose schemas give a default different types each keep their own',
     assert.deepEqual(values.slice(2), values.slice(0, 2))
   }))
 
-test('a generated value stays although later validations give null', () =>
-  TestCluster.with(CLUSTER, async ({ client: db }) => {
-    let validations = 0
-    const schema = z.object({ id: z.null().transform(() => (validations++ === 0 ? randomUUID() : null)) })
-    const raw = new Queue(db, 'q')
-    await raw.push('{"id":null}')
-    const values = await valuesOfOneJob(raw.json(schema))
-    assert.deepEqual(values, Array(5).fill(values[0]))
-  }))
+const meta = (fields: z.ZodRawShape) => z.object({ key, ...fields }).prefault({})
+
+for (const [name, before, after, expected] of [
+  ['null', key, z.number().nullable().default(null), null],
+  ['an element', z.array(z.string()).default(() => [randomUUID()]), z.array(z.number()).default([1]), [1]],
+  ['a constant', meta({ mode: z.enum(['x']).default('x') }), meta({ mode: z.enum(['p']).default('p') }), { mode: 'p' }],
+] as const)
+  test(`a kept default does not replace ${name} that a later schema requires`, () =>
+    TestCluster.with(CLUSTER, async ({ client: db }) => {
+      const raw = new Queue(db, 'q')
+      await raw.push('{}')
+      await (await take(raw.json(z.object({ field: before })))).giveBack()
+      assert.partialDeepStrictEqual((await take(raw.json(z.object({ field: after })))).value, { field: expected })
+    }))
 
 test('a later version of the schema gets the types and fields of its own default object', () =>
   TestCluster.with(CLUSTER, async ({ client: db }) => {
@@ -237,4 +252,14 @@ test('a later version of the schema gets the types and fields of its own default
     const numbered = { key: z.number().default(Math.random) }
     const changed = await takeMeta(numbered)
     assert.deepEqual([typeof changed.key, await takeMeta(numbered)], ['number', changed])
+  }))
+
+test('a redelivery stores nothing more', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const schema = z.object({ key, meta: meta({ at: z.number().default(Date.now) }) })
+    await new Queue(db, 'q').push('{}')
+    await (await take(new Queue(db, 'q').json(schema))).giveBack()
+    const counted = countRequests(db)
+    await take(new Queue(counted.client, 'q').json(schema))
+    assert.equal(counted.requests, 1)
   }))
