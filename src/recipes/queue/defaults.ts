@@ -47,9 +47,29 @@ export class DefaultedInput<Value> {
 
   /** Returns undefined if no defaults are kept, or if the schema rejects them as input. */
   async validateKept(): Promise<{ readonly value: Value } | undefined> {
-    const result = this.#kept === undefined ? undefined : await this.#validate(true)
+    const result = this.#kept === undefined ? undefined : await this.#validate(this.#kept)
     this.#acceptsKept = result !== undefined
-    return result
+    return result && ((await this.#validateWithObjects(this.restore(result.value))) ?? result)
+  }
+
+  /**
+   * A kept field of a generated object has no place in the input, so the fields that derive from it have not followed.
+   * This validates again with the object of `output`, and returns undefined unless the schema leaves that unchanged.
+   */
+  async #validateWithObjects(output: Value): Promise<Valid<Value>> {
+    const nested = parseDefaults(this.#kept).filter(([path]) => path.length > 1)
+    if (nested.length === 0) return undefined
+    const input = this.#parse()
+    const objects = new Map<string, Default>()
+    for (const [path] of nested) {
+      const missing = path.slice(0, 1 + path.findIndex((_, i) => fieldAt(input, path.slice(0, i + 1)) === undefined))
+      const value = fieldAt(output, missing)
+      const isAround = missing.length > 0 && missing.length < path.length
+      if (isAround && value !== undefined) objects.set(JSON.stringify(missing), [missing, value])
+    }
+    const added = objects.size === 0 ? undefined : encode([...objects.values()])
+    const result = added === undefined ? undefined : await this.#validate(added, this.#kept)
+    return objects.values().every(([path, value]) => isSame(value, fieldAt(result?.value, path))) ? result : undefined
   }
 
   /** Replaces the generated fields of `output` with the kept ones, unless another version of the schema has another type. */
@@ -72,7 +92,7 @@ export class DefaultedInput<Value> {
 
   /** Returns the defaults to store, or undefined if there are no new ones. Those nearest to the top fill the limit first. */
   async toKeep(output: Value, inputBytes: number): Promise<string | undefined> {
-    const input = this.#withKept()
+    const input = this.#inputWith(this.#kept)
     const kept = parseDefaults(this.#kept)
     const versions = Map.groupBy(kept, ([path]) => JSON.stringify(path))
     const keptPaths = new Set(versions.keys())
@@ -85,7 +105,7 @@ export class DefaultedInput<Value> {
     let varying: Default[] = []
     let repeats = Math.min(REPEATS_MAX, Math.ceil(REPEATED_BYTES_MAX / inputBytes))
     while (constant.length > 0 && repeats-- > 0) {
-      const result = this.#validate(this.#acceptsKept)
+      const result = this.#validate(this.#acceptsKept ? this.#kept : undefined)
       // An asynchronous schema may send requests.
       if (isPromise(result)) repeats = 0
       const other = (await result)?.value
@@ -109,9 +129,9 @@ export class DefaultedInput<Value> {
   }
 
   /** Returns undefined if the schema rejects the input or throws. */
-  #validate(withKept: boolean): Valid<Value> | Promise<Valid<Value>> {
+  #validate(...defaults: readonly (string | undefined)[]): Valid<Value> | Promise<Valid<Value>> {
     try {
-      const result = this.#schema['~standard'].validate(withKept ? this.#withKept() : this.#parse())
+      const result = this.#schema['~standard'].validate(this.#inputWith(...defaults))
       if (!isPromise(result)) return result.issues === undefined ? result : undefined
       return result.then(
         (settled) => (settled.issues === undefined ? settled : undefined),
@@ -123,9 +143,9 @@ export class DefaultedInput<Value> {
     }
   }
 
-  #withKept(): unknown {
+  #inputWith(...defaults: readonly (string | undefined)[]): unknown {
     const input = this.#parse()
-    for (const [path, value] of parseDefaults(this.#kept)) {
+    for (const [path, value] of defaults.flatMap(parseDefaults)) {
       const [parent, name] = [fieldAt(input, path.slice(0, -1)), path.at(-1)]
       if (name !== undefined && isRecord(parent) && !Object.hasOwn(parent, name))
         Object.defineProperty(parent, name, { value, enumerable: true, writable: true, configurable: true })
@@ -209,12 +229,16 @@ function isConversion(given: unknown, value: unknown): boolean {
 }
 
 /** Divides an object that varies into its fields, so that a later version of the schema supplies the constant ones. */
-function differingParts(whole: Default, other: unknown): Default[] {
-  const [, value] = whole
-  if (!isRecord(value) || !isRecord(other) || isSame(value, other)) return [whole]
+function differingParts(whole: Default, other: unknown, seen = new Set<unknown>()): Default[] {
+  const [path, value] = whole
+  if (!isRecord(value) || !isRecord(other) || seen.has(value) || path.length >= DEPTH_MAX) return [whole]
+  // An object that cannot be stored whole may still have fields that can.
+  const text = encode(value)
+  if (text !== undefined && text === encode(other)) return [whole]
   const names = Object.keys(value)
   if (names.length !== Object.keys(other).length || !names.every((name) => Object.hasOwn(other, name))) return [whole]
-  return fieldsOf(whole).flatMap((field) => differingParts(field, ownField(other, field[0].at(-1) as string)))
+  seen.add(value)
+  return fieldsOf(whole).flatMap((field) => differingParts(field, ownField(other, field[0].at(-1) as string), seen))
 }
 
 function fieldsOf([path, value]: Default): Default[] {
@@ -223,6 +247,8 @@ function fieldsOf([path, value]: Default): Default[] {
 
 /** A later version of the schema may return another type, also in the elements of an array, or add a field to them. */
 function hasTypeOf(kept: unknown, generated: unknown): boolean {
+  // An object is kept whole only if its names are generated.
+  if (isRecord(kept) && isRecord(generated)) return hasTypeOf(Object.values(kept), Object.values(generated))
   return Array.isArray(generated) ? typesIn(generated).isSubsetOf(typesIn(kept)) : typeOf(kept) === typeOf(generated)
 }
 

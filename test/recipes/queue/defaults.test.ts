@@ -141,6 +141,28 @@ for (const [name, schema, job] of [
     z.object({ meta: z.object({ key, at: z.number().default(() => Math.floor(Date.now() / 1_000)) }).prefault({}) }),
     {},
   ],
+  [
+    'an object that is not JSON',
+    z.object({ meta: z.any().default(() => ({ id: randomUUID(), tags: new Map() })) }),
+    {},
+  ],
+  [
+    'an object with a conversion',
+    z
+      .object({
+        meta: z
+          .object({
+            key,
+            cents: z
+              .number()
+              .default(5)
+              .transform((euros) => 100 * euros),
+          })
+          .prefault({}),
+      })
+      .transform((job) => ({ ...job, total: job.meta.cents })),
+    {},
+  ],
   ['a job that is sorted at random', keyed.transform(byKey), TWO],
   ['a job that is filtered', keyed.transform((all) => all.slice(1)), TWO],
   [
@@ -262,4 +284,30 @@ test('a redelivery stores nothing more', () =>
     const counted = countRequests(db)
     await take(new Queue(counted.client, 'q').json(schema))
     assert.equal(counted.requests, 1)
+  }))
+
+test('a later schema derives its fields from the kept ones of a generated object', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const before = z.object({ meta: z.object({ key }).prefault({}) })
+    const after = before.transform((job) => ({ ...job, path: `/${job.meta.key}` }))
+    const raw = new Queue(db, 'q')
+    await raw.push('{}')
+    const first = await take(raw.json(before))
+    await first.giveBack()
+    assert.deepEqual((await take(raw.json(after))).value, { ...first.value, path: `/${first.value.meta.key}` })
+  }))
+
+test('an object with generated names gets the new fields of a later schema', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const byId = (fields: z.ZodRawShape) =>
+      z.object({
+        rows: z
+          .array(z.object({ ...fields, key }))
+          .transform((all) => Object.fromEntries(all.map((row) => [row.key, row]))),
+      })
+    const raw = new Queue(db, 'q')
+    await raw.push('{"rows":[{}]}')
+    await (await take(raw.json(byId({})))).giveBack()
+    const { rows } = (await take(raw.json(byId({ currency: z.string().default('EUR') })))).value
+    assert.partialDeepStrictEqual(Object.values(rows), [{ currency: 'EUR' }])
   }))
