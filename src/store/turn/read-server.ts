@@ -465,7 +465,7 @@ function readIfPresent(record: Uint8Array | null | undefined): KvRecord | undefi
 
 /** A follower reports the load of its linearizable reads to the leader. */
 function countFollowerRead(replica: Replica, { request }: Call, operations: number): void {
-  if (operations !== 1 && !replica.isLeader && 'consistency' in request && request.consistency === 'linearizable')
+  if (operations > 1 && !replica.isLeader && 'consistency' in request && request.consistency === 'linearizable')
     replica.followerReads.served(operations)
 }
 
