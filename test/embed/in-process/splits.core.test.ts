@@ -1,4 +1,4 @@
-/** An embedded store splits busy shards unless splitting is disabled. Virtual time makes the request rate exact. */
+/** An embedded cluster splits busy shards if that is enabled and can help. Virtual time makes the request rate exact. */
 // Runs in a process of its own: virtual time would affect the timers of other embedded stores.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -13,7 +13,7 @@ const KEYS = Array.from({ length: 1_000 }, (_, i) => `key ${i}`)
 const ROUND_MS = 250
 const ROUNDS = 60
 
-async function splitsUnderLoad(options: { splits?: boolean }): Promise<boolean> {
+async function splitsUnderLoad(options: { splits?: boolean; stores?: number }): Promise<boolean> {
   let hasSplit = false
   const write = (): void => {
     hasSplit = true
@@ -23,7 +23,7 @@ async function splitsUnderLoad(options: { splits?: boolean }): Promise<boolean> 
       source: 'test',
       outputs: [{ output: { name: 'seen', write }, types: ['split_applied'] }],
     })
-    const db = await startCluster({ stores: 1, replicas: 1, shards: 1, events, ...options })
+    const db = await startCluster({ stores: 3, replicas: 1, shards: 1, events, ...options })
     try {
       for (let round = 0; round < ROUNDS && !hasSplit; round++) {
         await Promise.all([...KEYS.map((key) => db.get(key)), new Promise((resolve) => setTimeout(resolve, ROUND_MS))])
@@ -36,7 +36,8 @@ async function splitsUnderLoad(options: { splits?: boolean }): Promise<boolean> 
   return hasSplit
 }
 
-test('`splits: false` prevents a load-based split', async () => {
+test('a busy shard splits, except with `splits: false` or on a single store', async () => {
   assert.equal(await splitsUnderLoad({}), true)
   assert.equal(await splitsUnderLoad({ splits: false }), false)
+  assert.equal(await splitsUnderLoad({ stores: 1 }), false)
 })

@@ -36,7 +36,7 @@ test('a misspelt parameter is rejected by name and has no effect', async (t) => 
   const { hint } = await h.problem('/kv?prefx=a', {}, 400, 'INVALID_ARGUMENT')
   assert.match(
     String(hint),
-    /: prefix, start, end, limit, reverse, keys_only, count, partial, cursor, consistency, snapshot\.$/,
+    /: prefix, start, end, limit, reverse, keys_only, count, partial, cursor, consistency, snapshot, targets, guard\.$/,
   )
   const head = await h.ask('/kv/a?consistancy=stale', { method: 'HEAD' })
   assert.equal(head.status, 400)
