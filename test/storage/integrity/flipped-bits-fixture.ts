@@ -1,6 +1,6 @@
 /**
  * Reads all records of a data directory with one bit of a table flipped at a time. It is a process of its own, because
- * LevelDB can abort on a corrupt key. It prints the number of each flip before reading, and fails on a wrong value.
+ * LevelDB can crash on a corrupt block. It prints the number of each flip before reading, and fails on a wrong value.
  */
 import assert from 'node:assert/strict'
 import { readFileSync, writeSync } from 'node:fs'
