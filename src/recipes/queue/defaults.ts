@@ -90,7 +90,7 @@ export class DefaultedInput<Value> {
     return holder.output
   }
 
-  /** Returns the defaults to store, or undefined if there are no new ones. Those nearest to the top fill the limit first. */
+  /** Returns the defaults to store, or undefined if there are no new ones. */
   async toKeep(output: Value, inputBytes: number): Promise<string | undefined> {
     const input = this.#inputWith(this.#kept)
     const kept = parseDefaults(this.#kept)
@@ -116,16 +116,16 @@ export class DefaultedInput<Value> {
     }
     const job = new Comparison(input, output)
     const found = job.withWholeArrays(varying.concat(constant.flatMap((each) => job.timesIn(each))), changed, varying)
-    const entries = kept.flatMap((each) => encode(each) ?? [])
-    const keptCount = entries.length
-    let chars = `[${entries}]`.length
-    for (const each of found.filter(isNew).sort(([one], [other]) => one.length - other.length)) {
-      const entry = encode(each)
-      if (entry === undefined || chars + entry.length >= LIMITS.jobDefaultsCharsMax) continue
-      entries.push(entry)
-      chars += entry.length + 1
-    }
-    return entries.length > keptCount ? `[${entries}]` : undefined
+    const added = found.filter(isNew)
+    const text = encodeWithin(kept, added)
+    if (text === undefined || constant.length === 0) return text
+    // A constant can depend on the absence of a default, which later workers add to the input.
+    const later = new DefaultedInput(this.#schema, this.#parse, text)
+    const result = await later.validateKept()
+    if (result === undefined) return text
+    const seen = later.restore(result.value)
+    const flipped = constant.filter(([path, value]) => !isSame(value, fieldAt(seen, path)))
+    return encodeWithin(kept, added.concat(flipped.filter(isNew)))
   }
 
   /** Returns undefined if the schema rejects the input or throws. */
@@ -155,6 +155,20 @@ export class DefaultedInput<Value> {
 }
 
 type Valid<Value> = { readonly value: Value } | undefined
+
+/** Returns undefined if none of `added` fits within the limit. Those nearest to the top fill it first. */
+function encodeWithin(kept: readonly Default[], added: readonly Default[]): string | undefined {
+  const entries = kept.flatMap((each) => encode(each) ?? [])
+  const keptCount = entries.length
+  let chars = `[${entries}]`.length
+  for (const each of added.toSorted(([one], [other]) => one.length - other.length)) {
+    const entry = encode(each)
+    if (entry === undefined || chars + entry.length >= LIMITS.jobDefaultsCharsMax) continue
+    entries.push(entry)
+    chars += entry.length + 1
+  }
+  return entries.length > keptCount ? `[${entries}]` : undefined
+}
 
 /** Tells the values that a schema has generated from those that it has converted or moved. */
 class Comparison {
@@ -252,12 +266,15 @@ function hasTypeOf(kept: unknown, generated: unknown): boolean {
   return Array.isArray(generated) ? typesIn(generated).isSubsetOf(typesIn(kept)) : typeOf(kept) === typeOf(generated)
 }
 
-/** The types at each path, without the positions in arrays. */
+/** The types at each path, without the positions in arrays and the names in an object of records by their ids. */
 function typesIn(value: unknown, place = '', depth = 0, types = new Set<string>()): Set<string> {
   if (value !== undefined) types.add(`${place}:${typeOf(value)}`)
   if (depth < DEPTH_MAX && (Array.isArray(value) || isRecord(value)))
-    for (const name of Object.keys(value))
-      typesIn(ownField(value, name), `${place}.${Array.isArray(value) ? '' : name}`, depth + 1, types)
+    for (const name of Object.keys(value)) {
+      const field = ownField(value, name)
+      const isId = isRecord(field) && Object.keys(field).some((each) => ownField(field, each) === name)
+      typesIn(field, `${place}.${Array.isArray(value) || isId ? '' : name}`, depth + 1, types)
+    }
   return types
 }
 

@@ -127,6 +127,8 @@ const filled = z.string().transform((id) => id || randomUUID())
 const keyed = z.array(z.object({ n: z.number(), key }))
 const timed = z.array(z.object({ n: z.number(), at: z.number().default(() => Math.floor(Date.now() / 1_000)) }))
 const rowsOf = (rows: z.ZodType) => z.object({ rows })
+const keyedById = (fields: z.ZodRawShape) =>
+  z.array(z.object({ ...fields, key })).transform((all) => Object.fromEntries(all.map((row) => [row.key, row])))
 const TWO = [{ n: 0 }, { n: 1 }]
 
 for (const [name, schema, job] of [
@@ -163,6 +165,14 @@ for (const [name, schema, job] of [
       .transform((job) => ({ ...job, total: job.meta.cents })),
     {},
   ],
+  [
+    'a job with a flag for a missing id',
+    z
+      .object({ id: z.string().optional() })
+      .transform(({ id }) => ({ id: id ?? randomUUID(), isNew: id === undefined })),
+    {},
+  ],
+  ['nested objects of records by id', rowsOf(keyedById({ lines: keyedById({}) })), { rows: [{ lines: [{}] }] }],
   ['a job that is sorted at random', keyed.transform(byKey), TWO],
   ['a job that is filtered', keyed.transform((all) => all.slice(1)), TWO],
   [
@@ -299,12 +309,7 @@ test('a later schema derives its fields from the kept ones of a generated object
 
 test('an object with generated names gets the new fields of a later schema', () =>
   TestCluster.with(CLUSTER, async ({ client: db }) => {
-    const byId = (fields: z.ZodRawShape) =>
-      z.object({
-        rows: z
-          .array(z.object({ ...fields, key }))
-          .transform((all) => Object.fromEntries(all.map((row) => [row.key, row]))),
-      })
+    const byId = (fields: z.ZodRawShape) => z.object({ rows: keyedById(fields) })
     const raw = new Queue(db, 'q')
     await raw.push('{"rows":[{}]}')
     await (await take(raw.json(byId({})))).giveBack()
