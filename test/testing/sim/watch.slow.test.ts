@@ -103,16 +103,8 @@ test('a command that is not the committed one', async () => {
 
 test('commands that one machine does not get', async () => {
   const message = await failureOf(async (_world, store) => {
-    const machine = machineOf(store)
-    const apply = machine.apply.bind(machine)
-    let lost = 0
-    machine.apply = (command, data) => {
-      // Skip several, because a single command might have failed its condition anyway.
-      if (lost === 5) return apply(command, data)
-      lost++
-      // A follower's result is unused.
-      return undefined
-    }
+    // It skips all, because any few might have failed their conditions anyway. A follower's result is unused.
+    machineOf(store).apply = () => undefined
   })
   assert.match(message ?? '', /after entry \d+ the state is/)
 })
