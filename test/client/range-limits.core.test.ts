@@ -1,9 +1,11 @@
 /** Range deletes with a limit, and the scans that stand in for a snapshot. */
 import assert from 'node:assert/strict'
+import { test } from 'node:test'
 import { FlotillaLevel } from '../../src/adapters/level/index.ts'
 import { LIMITS } from '../../src/base/index.ts'
 import type { Client } from '../../src/index.ts'
 import { testBothClients, times } from '../support/cluster/both-clients.ts'
+import { TestCluster } from '../support/cluster/test-cluster.ts'
 
 const INVALID = { code: 'INVALID_ARGUMENT' }
 const keysOf = (db: Client) => Array.fromAsync(db.text().keys())
@@ -73,6 +75,14 @@ testBothClients('a range delete with a limit', {
     assert.deepEqual(await keysOf(db), [keys[0], ...keys.slice(1_101, 1_200)])
   },
 })
+
+test('a further part of a range delete takes only what earlier parts have left of the limit', () =>
+  TestCluster.with({ stores: 1 }, async ({ client, router }) => {
+    await fill(client, ['c', 'd', 'e', 'f'])
+    const part = { from: 'c', limit: 3, deletedBefore: 2, idempotencyKey: 'parts' }
+    assert.deepEqual(await router.deleteRange('a', 'z', part), { deleted: 1 })
+    assert.deepEqual(await keysOf(client), ['d', 'e', 'f'])
+  }))
 
 testBothClients('a level iterator', {
   async 'over the empty key alone returns nothing, also in a namespace'(db) {
