@@ -1,364 +1,257 @@
 /**
  * Makes every attempt of a typed job see the same defaults. A schema generates them anew in each validation, so the first
- * worker stores those that it received, before it runs the handler. Later workers add them to the JSON before validating,
- * so that derived fields follow, and put them in the output, in case the schema rejects or transforms them.
+ * worker stores those that it received, before it runs the handler.
  *
- * A *default* is a field that the schema adds or replaces. It is kept if further validations give it another value, or if it
- * may be a time that the job does not contain. A constant or a conversion thus costs no request. An array whose elements the
- * schema moves is kept whole, because positions identify nothing in it. Nothing here can fail a job.
+ * 1. A field is *generated* if further validations give it another value, or if the schema has added what may be a time.
+ *    A constant or a conversion thus costs no request.
+ * 2. The worker adds the generated fields to the job's JSON and validates that. Those that the schema returns unchanged
+ *    are kept as *inputs*. Later workers add them too, so derived fields follow, and their own schema checks the result.
+ * 3. What still varies, such as a default that the schema renames or transforms, is kept as a *patch* of the output.
+ * 4. A later schema that rejects an input, or whose output lacks a patch's fingerprint, generates that field again and
+ *    stores it beside the first.
+ *
+ * Invariants: an input is stored only after it has reproduced the output. A patch replaces values only with values of the
+ * same types, and in an array only if all the rest of it is unchanged. Only the job's own JSON can make it invalid.
  *
  * Filling in the defaults at the push instead would miss the jobs of other producers, give all jobs of a schedule the same
  * ones, and make a repeated push differ from the first.
  */
-import { isDate, isPromise, LIMITS } from '../../base/index.ts'
+import { isPromise, LIMITS } from '../../base/index.ts'
 import type { Schema } from '../../client/index.ts'
+import { type AddedField, addedFields } from './added-fields.ts'
+import {
+  type Group,
+  type KeptDefaults,
+  type Patch,
+  parseKept,
+  patchesOf,
+  withInputs,
+  withPatches,
+} from './kept-defaults.ts'
+import {
+  differences,
+  fromTree,
+  isBranch,
+  isExact,
+  leavesOf,
+  type Part,
+  type Path,
+  PathSet,
+  type Tree,
+  treeOf,
+} from './value-tree.ts'
 
-type Path = readonly string[]
-type Default = readonly [path: Path, value: unknown]
-type Fields = Record<string, unknown>
-
-const DEPTH_MAX = 64
 /** A random choice among few values often repeats, so a small job with a synchronous schema is validated several times. */
 const REPEATS_MAX = 12
 const REPEATED_BYTES_MAX = 16 * 1024
-/** The most defaults of different types that are kept for one field. */
-const VERSIONS_MAX = 4
-/** A Unix time, a year or a time of day. The clock may not advance between validations. */
-const TIME = /\d{9}|(?<!\d)2[01]\d\d|\d:\d\d/
-/** The only fields of the objects that stand for dates and big integers. */
-const DATE = '\0date'
-const BIGINT = '\0bigint'
-
-/** The stored JSON of a job, with the defaults that are kept for it. */
-export class DefaultedInput<Value> {
-  readonly #schema: Schema<Value, unknown>
-  readonly #parse: () => unknown
-  readonly #kept: string | undefined
-  #acceptsKept = false
-  /** The paths, as JSON, at which no kept default fits this version of the schema. It gets one of its own there. */
-  readonly #outdated = new Set<string>()
-
-  /** `parse` returns a new copy each time, because a schema may change its input. */
-  constructor(schema: Schema<Value, unknown>, parse: () => unknown, kept: string | undefined) {
-    this.#schema = schema
-    this.#parse = parse
-    this.#kept = kept
-  }
-
-  /** Returns undefined if no defaults are kept, or if the schema rejects them as input. */
-  async validateKept(): Promise<{ readonly value: Value } | undefined> {
-    const result = this.#kept === undefined ? undefined : await this.#validate(this.#kept)
-    this.#acceptsKept = result !== undefined
-    return result && ((await this.#validateWithObjects(this.restore(result.value))) ?? result)
-  }
-
-  /**
-   * A kept field of a generated object has no place in the input, so the fields that derive from it have not followed.
-   * This validates again with the object of `output`, and returns undefined unless the schema leaves that unchanged.
-   */
-  async #validateWithObjects(output: Value): Promise<Valid<Value>> {
-    const nested = parseDefaults(this.#kept).filter(([path]) => path.length > 1)
-    if (nested.length === 0) return undefined
-    const input = this.#parse()
-    const objects = new Map<string, Default>()
-    for (const [path] of nested) {
-      const missing = path.slice(0, 1 + path.findIndex((_, i) => fieldAt(input, path.slice(0, i + 1)) === undefined))
-      const value = fieldAt(output, missing)
-      const isAround = missing.length > 0 && missing.length < path.length
-      if (isAround && value !== undefined) objects.set(JSON.stringify(missing), [missing, value])
-    }
-    const added = objects.size === 0 ? undefined : encode([...objects.values()])
-    const result = added === undefined ? undefined : await this.#validate(added, this.#kept)
-    return objects.values().every(([path, value]) => isSame(value, fieldAt(result?.value, path))) ? result : undefined
-  }
-
-  /** Replaces the generated fields of `output` with the kept ones, unless another version of the schema has another type. */
-  restore(output: Value): Value {
-    const holder = { output }
-    const restored = new Set<string>()
-    for (const [relative, value] of parseDefaults(this.#kept)) {
-      const path = ['output', ...relative]
-      const [parent, name] = [fieldAt(holder, path.slice(0, -1)), path.at(-1) as string]
-      const generated = ownField(parent, name)
-      if (generated === undefined) continue
-      const fits = hasTypeOf(value, generated)
-      if (fits) Reflect.set(parent as Fields, name, value)
-      const paths = fits ? restored : this.#outdated
-      paths.add(JSON.stringify(relative))
-    }
-    for (const path of restored) this.#outdated.delete(path)
-    return holder.output
-  }
-
-  /** Returns the defaults to store, or undefined if there are no new ones. */
-  async toKeep(output: Value, inputBytes: number): Promise<string | undefined> {
-    const input = this.#inputWith(this.#kept)
-    const kept = parseDefaults(this.#kept)
-    const versions = Map.groupBy(kept, ([path]) => JSON.stringify(path))
-    const keptPaths = new Set(versions.keys())
-    for (const path of this.#outdated) if ((versions.get(path)?.length ?? 0) < VERSIONS_MAX) keptPaths.delete(path)
-    const isNew = ([path]: Default): boolean =>
-      !keptPaths.has('[]') && !path.some((_, i) => keptPaths.has(JSON.stringify(path.slice(0, i + 1))))
-    const isResized = Array.isArray(input) && Array.isArray(output) && input.length !== output.length
-    const changed = (isResized ? [[[], output] as const] : changedFields(input, output)).filter(isNew)
-    let constant = changed
-    let varying: Default[] = []
-    let repeats = Math.min(REPEATS_MAX, Math.ceil(REPEATED_BYTES_MAX / inputBytes))
-    while (constant.length > 0 && repeats-- > 0) {
-      const result = this.#validate(this.#acceptsKept ? this.#kept : undefined)
-      // An asynchronous schema may send requests.
-      if (isPromise(result)) repeats = 0
-      const other = (await result)?.value
-      const compared = constant.flatMap((each) => differingParts(each, fieldAt(other, each[0])))
-      const groups = Map.groupBy(compared, ([path, value]) => isSame(value, fieldAt(other, path)))
-      constant = groups.get(true) ?? []
-      varying = varying.concat(groups.get(false) ?? [])
-    }
-    const job = new Comparison(input, output)
-    const found = job.withWholeArrays(varying.concat(constant.flatMap((each) => job.timesIn(each))), changed, varying)
-    const added = found.filter(isNew)
-    const text = encodeWithin(kept, added)
-    if (text === undefined || constant.length === 0) return text
-    // A constant can depend on the absence of a default, which later workers add to the input.
-    const later = new DefaultedInput(this.#schema, this.#parse, text)
-    const result = await later.validateKept()
-    if (result === undefined) return text
-    const seen = later.restore(result.value)
-    const flipped = constant.filter(([path, value]) => !isSame(value, fieldAt(seen, path)))
-    return encodeWithin(kept, added.concat(flipped.filter(isNew)))
-  }
-
-  /** Returns undefined if the schema rejects the input or throws. */
-  #validate(...defaults: readonly (string | undefined)[]): Valid<Value> | Promise<Valid<Value>> {
-    try {
-      const result = this.#schema['~standard'].validate(this.#inputWith(...defaults))
-      if (!isPromise(result)) return result.issues === undefined ? result : undefined
-      return result.then(
-        (settled) => (settled.issues === undefined ? settled : undefined),
-        () => undefined,
-      )
-    } catch {
-      // The validation of the stored JSON alone decides whether the job is valid.
-      return undefined
-    }
-  }
-
-  #inputWith(...defaults: readonly (string | undefined)[]): unknown {
-    const input = this.#parse()
-    for (const [path, value] of defaults.flatMap(parseDefaults)) {
-      const [parent, name] = [fieldAt(input, path.slice(0, -1)), path.at(-1)]
-      if (name !== undefined && isRecord(parent) && !Object.hasOwn(parent, name))
-        Object.defineProperty(parent, name, { value, enumerable: true, writable: true, configurable: true })
-    }
-    return input
-  }
-}
+/** Each group of inputs can cost a few validations. */
+const GROUPS_MAX = 16
+/** The rows of a large job leave room for patches. */
+const INPUTS_CHARS_MAX = LIMITS.jobDefaultsCharsMax * (7 / 8)
+/** A date, a time of day, a Unix time or a year, but no piece of a UUID. The clock may not advance between validations. */
+const TIME = /\d{4}-\d\d-\d\d|\d:\d\d|(?<![\da-f])(\d{9,}|20[2-9]\d(\d\d){0,2})(?![\da-f]|-[\da-f]{4})/i
 
 type Valid<Value> = { readonly value: Value } | undefined
 
-/** Returns undefined if none of `added` fits within the limit. Those nearest to the top fill it first. */
-function encodeWithin(kept: readonly Default[], added: readonly Default[]): string | undefined {
-  const entries = kept.flatMap((each) => encode(each) ?? [])
-  const keptCount = entries.length
-  let chars = `[${entries}]`.length
-  for (const each of added.toSorted(([one], [other]) => one.length - other.length)) {
-    const entry = encode(each)
-    if (entry === undefined || chars + entry.length >= LIMITS.jobDefaultsCharsMax) continue
-    entries.push(entry)
-    chars += entry.length + 1
-  }
-  return entries.length > keptCount ? `[${entries}]` : undefined
-}
+/** The stored JSON of a job, with the defaults that are kept for it. */
+export class DefaultedJob<Value> {
+  readonly #schema: Schema<Value, unknown>
+  readonly #parse: () => unknown
+  readonly #kept: KeptDefaults
+  #repeats: number
+  /** The groups that this schema accepts. */
+  #inputs: readonly Group[] = []
+  #patched: readonly Path[] = []
 
-/** Tells the values that a schema has generated from those that it has converted or moved. */
-class Comparison {
-  readonly #input: unknown
-  readonly #output: unknown
-  #given: ReadonlySet<string> | undefined
-  #returned: ReadonlySet<string> | undefined
-
-  constructor(input: unknown, output: unknown) {
-    this.#input = input
-    this.#output = output
+  /** `parse` returns a new copy each time, because a schema may change its input. */
+  constructor(schema: Schema<Value, unknown>, parse: () => unknown, bytes: number, kept: string | undefined) {
+    this.#schema = schema
+    this.#parse = parse
+    this.#repeats = Math.min(REPEATS_MAX, Math.ceil(REPEATED_BYTES_MAX / bytes))
+    this.#kept = parseKept(kept)
   }
 
-  /** Returns the fields of a default that may be times. */
-  timesIn(whole: Default): Default[] {
-    if (!this.#mayBeTime(whole)) return []
-    return isRecord(whole[1]) ? fieldsOf(whole).flatMap((each) => this.timesIn(each)) : [whole]
-  }
-
-  /** Only in an array can a generated time take the position of a given value. */
-  #mayBeTime([path, value]: Default): boolean {
-    const given = fieldAt(this.#input, path)
-    if (given == null) return TIME.test(encode(value) ?? '')
-    if (isConversion(given, value) || this.#arrayOf(path) === undefined) return false
-    return scalarsOf(value).some((each) => TIME.test(each) && !this.#isGiven(each))
-  }
-
-  /**
-   * Replaces the defaults within an array that has moved elements with that array. If it cannot be stored, they stay only if
-   * the order does not vary, or they would end up in other elements.
-   */
-  withWholeArrays(defaults: readonly Default[], changed: readonly Default[], varying: readonly Default[]): Default[] {
-    if (defaults.length === 0) return []
-    const byArray = (list: readonly Default[]) => Map.groupBy(list, ([path]) => this.#arrayOf(path))
-    const [reordered, shuffled] = [changed, varying].map((list) => byArray(list.filter((each) => this.#isMoved(each))))
-    return [...byArray(defaults)].flatMap(([array, group]) => {
-      if (array === undefined || !reordered?.has(array)) return group
-      const path = JSON.parse(array) as Path
-      const whole: Default = [path, fieldAt(this.#output, path)]
-      if ((encode(whole)?.length ?? Number.POSITIVE_INFINITY) + 2 < LIMITS.jobDefaultsCharsMax) return [whole]
-      return shuffled?.has(array) ? [] : group
-    })
-  }
-
-  /** Whether the given value has left this position for another, and another one has taken its place. */
-  #isMoved([path, value]: Default): boolean {
-    const given = fieldAt(this.#input, path)
-    if (given == null || isConversion(given, value) || this.#arrayOf(path) === undefined) return false
-    this.#returned ??= new Set(scalarsOf(this.#output))
-    const own = new Set(scalarsOf(given).flatMap(readingsOf))
-    return !own.isDisjointFrom(this.#returned) && scalarsOf(value).some((each) => !own.has(each) && this.#isGiven(each))
-  }
-
-  #isGiven(scalar: string): boolean {
-    this.#given ??= new Set(scalarsOf(this.#input).flatMap(readingsOf))
-    return this.#given.has(scalar)
-  }
-
-  /** The outermost array on a path, or at its end, as the JSON of that array's path. */
-  #arrayOf(path: Path): string | undefined {
-    for (let length = 0; length <= path.length; length++)
-      if (Array.isArray(fieldAt(this.#output, path.slice(0, length)))) return JSON.stringify(path.slice(0, length))
-    return undefined
-  }
-}
-
-/** Recognises the common conversions of a scalar cheaply. */
-function isConversion(given: unknown, value: unknown): boolean {
-  if (typeof given === 'object') return false
-  if (isDate(value)) return new Date(given as string).getTime() === value.getTime()
-  return typeof value !== 'object' && String(given).trim() === String(value)
-}
-
-/** Divides an object that varies into its fields, so that a later version of the schema supplies the constant ones. */
-function differingParts(whole: Default, other: unknown, seen = new Set<unknown>()): Default[] {
-  const [path, value] = whole
-  if (!isRecord(value) || !isRecord(other) || seen.has(value) || path.length >= DEPTH_MAX) return [whole]
-  // An object that cannot be stored whole may still have fields that can.
-  const text = encode(value)
-  if (text !== undefined && text === encode(other)) return [whole]
-  const names = Object.keys(value)
-  if (names.length !== Object.keys(other).length || !names.every((name) => Object.hasOwn(other, name))) return [whole]
-  seen.add(value)
-  return fieldsOf(whole).flatMap((field) => differingParts(field, ownField(other, field[0].at(-1) as string), seen))
-}
-
-function fieldsOf([path, value]: Default): Default[] {
-  return Object.keys(value as Fields).map((name) => [[...path, name], ownField(value, name)])
-}
-
-/** A later version of the schema may return another type, also in the elements of an array, or add a field to them. */
-function hasTypeOf(kept: unknown, generated: unknown): boolean {
-  // An object is kept whole only if its names are generated.
-  if (isRecord(kept) && isRecord(generated)) return hasTypeOf(Object.values(kept), Object.values(generated))
-  return Array.isArray(generated) ? typesIn(generated).isSubsetOf(typesIn(kept)) : typeOf(kept) === typeOf(generated)
-}
-
-/** The types at each path, without the positions in arrays and the names in an object of records by their ids. */
-function typesIn(value: unknown, place = '', depth = 0, types = new Set<string>()): Set<string> {
-  if (value !== undefined) types.add(`${place}:${typeOf(value)}`)
-  if (depth < DEPTH_MAX && (Array.isArray(value) || isRecord(value)))
-    for (const name of Object.keys(value)) {
-      const field = ownField(value, name)
-      const isId = isRecord(field) && Object.keys(field).some((each) => ownField(field, each) === name)
-      typesIn(field, `${place}.${Array.isArray(value) || isId ? '' : name}`, depth + 1, types)
+  /** Returns the job's value with its kept defaults. `decode` validates the JSON alone, and throws if that is invalid. */
+  async restore(decode: () => Value | Promise<Value>): Promise<Value> {
+    const { inputs, patches } = this.#kept
+    let result = inputs.length === 0 ? undefined : await this.#validate(inputs)
+    if (result !== undefined) this.#inputs = inputs
+    else {
+      result = { value: await decode() }
+      for (const group of inputs) {
+        const accepted = await this.#validate([...this.#inputs, group])
+        if (accepted !== undefined) [result, this.#inputs] = [accepted, [...this.#inputs, group]]
+      }
     }
-  return types
-}
-
-function typeOf(value: unknown): string {
-  return Object.prototype.toString.call(value)
-}
-
-/** A date counts as its milliseconds. A value that could not be stored has none. */
-function scalarsOf(root: unknown): string[] {
-  const scalars: string[] = []
-  JSON.parse(encode(root) ?? 'null', (_, value) => {
-    if (typeof value !== 'object') scalars.push(String(value))
-  })
-  return scalars
-}
-
-function readingsOf(scalar: string): string[] {
-  return TIME.test(scalar) ? [scalar, String(Date.parse(scalar))] : [scalar]
-}
-
-function changedFields(input: unknown, output: unknown, path: Path = [], found: Default[] = []): Default[] {
-  for (const name of path.length < DEPTH_MAX && areAlike(input, output) ? Object.keys(output as Fields) : []) {
-    const [given, value] = [ownField(input, name), ownField(output, name)]
-    if (areAlike(given, value)) changedFields(given, value, [...path, name], found)
-    else if (value !== undefined && value !== given) found.push([[...path, name], value])
+    const { value, patched } = withPatches(result.value, patches)
+    this.#patched = patched
+    return value
   }
-  return found
-}
 
-/** Whether both are records, or arrays of one length. */
-function areAlike(one: unknown, other: unknown): boolean {
-  return Array.isArray(one) && Array.isArray(other) ? one.length === other.length : isRecord(one) && isRecord(other)
-}
+  /** Returns the defaults to store for the value of `restore`, or undefined if there are no new ones. */
+  async toKeep(value: Value): Promise<string | undefined> {
+    const output = treeOf(value)
+    const { inputs, patches } = this.#kept
+    const kept = { inputs: [...inputs], patches: [...patches] }
+    let generated = await this.#generatedIn(output)
+    if (generated === undefined) return undefined
+    const groups = fitted(await this.#inputsFor(output, generated), INPUTS_CHARS_MAX - JSON.stringify(kept).length)
+    if (groups.length > 0) {
+      kept.inputs.push(...groups)
+      this.#inputs = [...this.#inputs, ...groups]
+      generated = await this.#generatedIn(output)
+    }
+    let room = LIMITS.jobDefaultsCharsMax - JSON.stringify(kept).length
+    for (const patch of generated === undefined ? [] : patchesFor(output, generated)) {
+      const chars = JSON.stringify(patch).length + 1
+      if (chars > room) continue
+      kept.patches.push(patch)
+      room -= chars
+    }
+    return groups.length > 0 || kept.patches.length > patches.length ? JSON.stringify(kept) : undefined
+  }
 
-function fieldAt(root: unknown, path: Path): unknown {
-  return path.reduce(ownField, root)
-}
+  /** Returns undefined if the inputs and patches so far determine the output. */
+  async #generatedIn(output: Tree): Promise<Generated | undefined> {
+    const input = treeOf(withInputs(this.#parse(), this.#inputs))
+    if (isWithin(output, input)) return undefined
+    const varying = new Map<string, Part>()
+    for (let i = 0; i < this.#repeats; i++) {
+      const other = await this.#outputWith([])
+      for (const part of other === undefined ? [] : differences(output, other))
+        varying.set(JSON.stringify(part[0]), part)
+    }
+    const added = addedFields(input, output)
+    const known = new PathSet([...this.#patched, ...varying.values().map(([path]) => path)])
+    const times = added
+      .flatMap(({ inOutput, tree, given }) => (given ? [] : leavesOf([inOutput, tree])))
+      .filter(([path, leaf]) => isTime(leaf) && !known.covers(path))
+    return varying.size + times.length === 0 ? undefined : { input, added, varying: [...varying.values()], times }
+  }
 
-/** Runs no getter. */
-function ownField(parent: unknown, name: string): unknown {
-  return typeof parent === 'object' && parent !== null
-    ? Object.getOwnPropertyDescriptor(parent, name)?.value
-    : undefined
-}
+  /** Returns the added fields with which the schema reproduces `output`, or at least those fields. */
+  async #inputsFor(output: Tree, { added, varying, times }: Generated): Promise<Group[]> {
+    const generated = new PathSet([...varying, ...times].map(([path]) => path))
+    const timed = new PathSet(times.map(([path]) => path))
+    const candidates = added.filter(({ inOutput, inInput }) => inInput.length > 0 && generated.overlaps(inOutput))
+    const isObject = ({ tree }: AddedField) => isBranch(tree) && !Array.isArray(tree)
+    const toTry = async (fields: readonly AddedField[]): Promise<AddedField[][]> => {
+      const groups: AddedField[][] = []
+      for (const group of grouped(fields)) {
+        const time = group.find(({ inOutput }) => timed.overlaps(inOutput))
+        if (time === undefined || (await this.#usesTime(time))) groups.push(group)
+      }
+      return groups
+    }
+    const differencesWith = async (groups: readonly AddedField[][]): Promise<Path[] | undefined> => {
+      const other = await this.#outputWith(groups.map(asInputs))
+      return other === undefined ? undefined : differences(output, other).map(([path]) => path)
+    }
+    const fields = await toTry(candidates.filter((each) => !isObject(each)))
+    if (fields.length > 0 && (await differencesWith(fields))?.length === 0) return fields.map(asInputs)
 
-function isRecord(value: unknown): value is Fields {
-  return typeof value === 'object' && value !== null && [Object.prototype, null].includes(Object.getPrototypeOf(value))
-}
+    const chosen: AddedField[][] = []
+    const choose = async (groups: readonly AddedField[][]): Promise<void> => {
+      for (const group of groups) {
+        const differing = await differencesWith([...chosen, group])
+        const own = new PathSet(group.map(({ inOutput }) => inOutput))
+        if (differing?.every((path) => generated.covers(path) && !own.overlaps(path))) chosen.push(group)
+      }
+    }
+    await choose(fields)
+    // A field stays in its place only once the one by which the schema sorts is fixed.
+    if (chosen.length > 0) await choose(fields.filter((group) => !chosen.includes(group)))
+    // A schema may accept an object only with all its fields.
+    const open = new PathSet(
+      fields.flatMap((group) => (chosen.includes(group) ? [] : group.map((each) => each.inOutput))),
+    )
+    await choose(await toTry(candidates.filter((each) => isObject(each) && open.overlaps(each.inOutput))))
+    return chosen.map(asInputs)
+  }
 
-function isSame(one: unknown, other: unknown): boolean {
-  return typeof one === 'object' ? encode(one) === encode(other) : Object.is(one, other)
-}
+  /** A time is reproduced even by a schema that ignores it, so this offers another one. A rejection shows that it is read. */
+  async #usesTime({ inInput, tree }: AddedField): Promise<boolean> {
+    const time = leavesOf([[], tree]).find(([, leaf]) => isTime(leaf)) as Part
+    const text = String(time[1]).replace(TIME, (found) => ((Number(found[0]) % 9) + 1).toString() + found.slice(1))
+    const other = typeof time[1] === 'number' ? Number(text) : text
+    const output = await this.#outputWith([[[[...inInput, ...time[0]], other]], [[inInput, tree]]])
+    return output === undefined || leavesOf([[], output]).some(([, leaf]) => leaf === other)
+  }
 
-/** Returns undefined unless the value consists of JSON values, dates and big integers. */
-function encode(root: unknown): string | undefined {
-  try {
-    return JSON.stringify(root, function (this: Fields, name) {
-      const value = this[name]
-      if (isDate(value)) return { [DATE]: value.getTime() }
-      if (typeof value === 'bigint') return { [BIGINT]: String(value) }
-      const isScalar = value == null || ['string', 'boolean'].includes(typeof value) || Number.isFinite(value)
-      if (isScalar || Array.isArray(value) || isRecord(value)) return value
-      throw new TypeError('the value would not be read back')
-    })
-  } catch {
-    // It can also have a cycle, or be too deep.
-    return undefined
+  async #outputWith(groups: readonly Group[]): Promise<Tree | undefined> {
+    const result = await this.#validate([...this.#inputs, ...groups])
+    return result && treeOf(withPatches(result.value, this.#kept.patches).value)
+  }
+
+  /** Returns undefined if the schema rejects the input or throws. */
+  async #validate(groups: readonly Group[]): Promise<Valid<Value>> {
+    try {
+      const pending = this.#schema['~standard'].validate(withInputs(this.#parse(), groups))
+      // An asynchronous schema may send requests.
+      if (isPromise(pending)) this.#repeats = 1
+      const result = await pending
+      return result.issues === undefined ? result : undefined
+    } catch {
+      return undefined
+    }
   }
 }
 
-function parseDefaults(text: string | undefined): Default[] {
-  if (text === undefined) return []
-  try {
-    const defaults: unknown = JSON.parse(text, (_, value) => {
-      if (value?.[BIGINT] !== undefined) return BigInt(value[BIGINT])
-      return value?.[DATE] === undefined ? value : new Date(value[DATE])
-    })
-    return Array.isArray(defaults) ? defaults.filter((each) => Array.isArray(each) && isPath(each[0])) : []
-  } catch {
-    // A worker in another language has stored text of its own.
-    return []
-  }
+interface Generated {
+  readonly input: Tree
+  readonly added: readonly AddedField[]
+  readonly varying: readonly Part[]
+  /** The added leaves that have not varied, but may be times. */
+  readonly times: readonly Part[]
 }
 
-function isPath(path: unknown): boolean {
-  return Array.isArray(path) && path.every((name) => typeof name === 'string')
+/** The outermost patches come first. A time that the job contains under another name needs none. */
+function patchesFor(output: Tree, { input, varying, times }: Generated): Patch[] {
+  const given = new Set(leavesOf([[], input]).flatMap(([, leaf]) => (isTime(leaf) ? [instantOf(leaf)] : [])))
+  const parts = [...varying, ...times.filter(([, leaf]) => !given.has(instantOf(leaf)))]
+  const all = new PathSet(parts.map(([path]) => path))
+  const outermost = parts.filter(([path]) => path.length === 0 || !all.covers(path.slice(0, -1)))
+  return patchesOf(output, outermost)
+    .filter((patch) => patch.parts.every(([, tree]) => isExact(tree)))
+    .sort((one, other) => one.at.length - other.at.length)
+}
+
+/** Whether the schema has only removed fields. */
+function isWithin(output: Tree, input: Tree | undefined): boolean {
+  if (!isBranch(output) || !isBranch(input)) return output === input
+  return Object.entries(output).every(([name, field]) => isWithin(field, Reflect.get(input, name)))
+}
+
+function isTime(leaf: Tree): boolean {
+  return TIME.test(String(leaf))
+}
+
+function instantOf(leaf: Tree): unknown {
+  const value = fromTree(leaf)
+  return typeof value === 'bigint' ? Number(value) : new Date(value as string).getTime() || value
+}
+
+/** The same field of all rows forms one group. If objects have ids for names, only the last name counts. */
+function grouped(fields: readonly AddedField[]): AddedField[][] {
+  const shapeOf = ({ inInput }: AddedField) => JSON.stringify(inInput.map((name) => (/^\d+$/.test(name) ? '' : name)))
+  let groups = Map.groupBy(fields, shapeOf)
+  if (groups.size > GROUPS_MAX) groups = Map.groupBy(fields, ({ inInput }) => `${inInput.length} ${inInput.at(-1)}`)
+  const depthOf = (group: readonly AddedField[]) => group[0]?.inInput.length ?? 0
+  return [...groups.values()].sort((one, other) => depthOf(one) - depthOf(other)).slice(0, GROUPS_MAX)
+}
+
+function asInputs(group: readonly AddedField[]): Group {
+  return group.map(({ inInput, tree }) => [inInput, tree])
+}
+
+function fitted(groups: readonly Group[], chars: number): Group[] {
+  let room = chars
+  const fits = (part: Part): boolean => {
+    // A part may also need the brackets and commas of its group.
+    const needed = JSON.stringify(part).length + 3
+    if (needed > room) return false
+    room -= needed
+    return true
+  }
+  return groups.map((group) => group.filter(fits)).filter((group) => group.length > 0)
 }

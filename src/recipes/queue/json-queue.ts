@@ -7,7 +7,7 @@ import { isPromise, present } from '../../base/index.ts'
 import { invalidArgument, jsonCodec, type RequestOptions, type Schema, txScopeOf } from '../../client/index.ts'
 import { backoffMs } from '../../protocol/coordination/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
-import { DefaultedInput } from './defaults.ts'
+import { DefaultedJob } from './defaults.ts'
 import { defaultsOf, isThrottled } from './item.ts'
 import type { RetryPolicy } from './retry-policy.ts'
 import type {
@@ -49,10 +49,9 @@ export function jsonQueue<Value, Input>(
     const { id, value: bytes } = job
     if (schema === undefined) return await codec.decode(bytes, id)
     const { kept, keep } = defaultsOf(job) ?? {}
-    const input = new DefaultedInput(schema, () => unvalidated.decode(bytes, id), kept)
-    const validated = (await input.validateKept()) ?? { value: await codec.decode(bytes, id) }
-    const value = input.restore(validated.value)
-    const defaults = keep && (await input.toKeep(value, bytes.length))
+    const defaulted = new DefaultedJob(schema, () => unvalidated.decode(bytes, id), bytes.length, kept)
+    const value = await defaulted.restore(() => codec.decode(bytes, id))
+    const defaults = keep && (await defaulted.toKeep(value))
     if (defaults !== undefined) await keep?.(defaults)
     return value
   }

@@ -130,6 +130,20 @@ const rowsOf = (rows: z.ZodType) => z.object({ rows })
 const keyedById = (fields: z.ZodRawShape) =>
   z.array(z.object({ ...fields, key })).transform((all) => Object.fromEntries(all.map((row) => [row.key, row])))
 const TWO = [{ n: 0 }, { n: 1 }]
+const url = z.url().transform((text) => new URL(text))
+const LINKS = TWO.map((row) => ({ ...row, url: `https://example.com/${row.n}` }))
+const renamed = <Row extends { key: unknown }>({ key: id, ...others }: Row) => ({ ...others, id })
+const seconds = z.number().default(() => Math.floor(Date.now() / 1_000))
+
+class Order {
+  readonly key: string
+  constructor(fields: { key: string }) {
+    this.key = fields.key
+  }
+  toJSON(): never {
+    throw new Error('an order cannot be serialised')
+  }
+}
 
 for (const [name, schema, job] of [
   ['a job that is an array', z.array(z.object({ id: filled, key })), [{ id: '' }]],
@@ -185,6 +199,20 @@ for (const [name, schema, job] of [
     rowsOf(z.array(z.object({ id: filled, url: z.string().transform((url) => new URL(url)) }))),
     { rows: [{ id: '', url: 'https://example.com/' }] },
   ],
+  [
+    'a filtered array with URLs',
+    z.array(z.object({ n: z.number(), url, key })).transform((all) => all.slice(1)),
+    LINKS,
+  ],
+  [
+    'a filtered array with URLs and renamed keys',
+    z.array(z.object({ url, key })).transform((all) => all.slice(1).map(renamed)),
+    LINKS,
+  ],
+  ['a renamed time', z.object({ key: seconds }).transform(renamed), {}],
+  ['a frozen object with a renamed key', z.object({ key }).transform(renamed).readonly(), {}],
+  ['an instance of a class', z.object({ key }).transform((fields) => new Order(fields)), {}],
+  ['a map', keyed.transform((all) => new Map(all.map((row) => [row.key, row]))), TWO],
   ['an array that is sorted asynchronously', rowsOf(keyed.transform(async (all) => byKey(all))), { rows: TWO }],
   ['a filtered array with times', rowsOf(timed.transform((all) => all.slice(1))), { rows: TWO }],
   [
@@ -213,7 +241,7 @@ test('times that a schema converts in an array cost no request', () =>
     assert.equal(counted.requests, 1)
   }))
 
-test('a later version of the schema gets its new field, and the kept defaults unless it reorders their array', () =>
+test('a later version of the schema gets its new field, and the kept defaults', () =>
   TestCluster.with(CLUSTER, async ({ client: db }) => {
     const row = z.object({ tag: z.string().toLowerCase(), name: z.string(), key })
     const job = {
@@ -236,7 +264,7 @@ test('a later version of the schema gets its new field, and the kept defaults un
         after.map(({ quantity }) => quantity),
         isReversed ? [3, 2] : [2, 3],
       )
-      if (!isReversed) assert.partialDeepStrictEqual(after, before)
+      assert.partialDeepStrictEqual(after, before)
       assert.deepEqual(await takeRows(row.extend({ quantity: z.number() })), after)
     }
   }))
@@ -255,11 +283,13 @@ test('workers whose schemas give a default different types each keep their own',
     assert.deepEqual(values.slice(2), values.slice(0, 2))
   }))
 
+const literal = (text: string) => z.literal(text).default(text)
 const meta = (fields: z.ZodRawShape) => z.object({ key, ...fields }).prefault({})
 
 for (const [name, before, after, expected] of [
   ['null', key, z.number().nullable().default(null), null],
   ['an element', z.array(z.string()).default(() => [randomUUID()]), z.array(z.number()).default([1]), [1]],
+  ['a literal date', literal('2025-01-01'), literal('2026-01-01'), '2026-01-01'],
   ['a constant', meta({ mode: z.enum(['x']).default('x') }), meta({ mode: z.enum(['p']).default('p') }), { mode: 'p' }],
 ] as const)
   test(`a kept default does not replace ${name} that a later schema requires`, () =>
@@ -315,4 +345,53 @@ test('an object with generated names gets the new fields of a later schema', () 
     await (await take(raw.json(byId({})))).giveBack()
     const { rows } = (await take(raw.json(byId({ currency: z.string().default('EUR') })))).value
     assert.partialDeepStrictEqual(Object.values(rows), [{ currency: 'EUR' }])
+  }))
+
+for (const isRenamed of [false, true])
+  test(`a variant in a filtered array gets a new field that another one had, with ${isRenamed ? 'renamed' : 'plain'} keys`, () =>
+    TestCluster.with(CLUSTER, async ({ client: db }) => {
+      const raw = new Queue(db, 'q')
+      const size = z.number().default(1)
+      const takeRows = async (fields: z.ZodRawShape) => {
+        const variants = [
+          z.object({ type: z.literal('a'), key, ...fields }),
+          z.object({ type: z.literal('b'), n: z.number(), key, size }),
+        ] as const
+        const rows = z.array(z.discriminatedUnion('type', variants)).transform((all) => all.slice(1))
+        const job = await take(raw.json(rows.transform((all): object[] => (isRenamed ? all.map(renamed) : all))))
+        await job.giveBack()
+        return job.value
+      }
+      await raw.push('[{"type":"b","n":0},{"type":"a"},{"type":"b","n":1}]')
+      const [before, after] = [await takeRows({}), await takeRows({ size })]
+      assert.partialDeepStrictEqual(after, [
+        { type: 'a', size: 1 },
+        { type: 'b', size: 1 },
+      ])
+      if (!isRenamed) assert.partialDeepStrictEqual(after, before)
+      assert.deepEqual([await takeRows({}), await takeRows({ size })], [before, after])
+    }))
+
+test('a renamed key never moves to another row when a later schema changes their order', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const raw = new Queue(db, 'q')
+    await raw.push(JSON.stringify(TWO))
+    const rows = keyed.transform((all) => all.map(renamed))
+    const first = await take(raw.json(rows))
+    await first.giveBack()
+    const { value } = await take(raw.json(rows.transform((all) => all.toReversed())))
+    assert.deepEqual(
+      value.map(({ n }) => n),
+      [1, 0],
+    )
+    assert.notEqual(value[0]?.id, first.value[0]?.id)
+  }))
+
+test('a later schema that rejects one default keeps the others', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const raw = new Queue(db, 'q')
+    await raw.push('{}')
+    const first = await take(raw.json(z.object({ dropped: key, key })))
+    await first.giveBack()
+    assert.deepEqual((await take(raw.json(z.strictObject({ key })))).value, { key: first.value.key })
   }))

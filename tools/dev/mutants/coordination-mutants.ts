@@ -300,4 +300,20 @@ export const COORDINATION_MUTANTS: readonly Mutant[] = [
     after: 'void keep',
     breaks: 'every attempt sees the same job',
   },
+  {
+    id: 'queue: patch an output whatever its fingerprint',
+    area: 'coordination',
+    file: 'src/recipes/queue/kept-defaults.ts',
+    before: ' && fingerprintOf(scope, patch.parts) === patch.fingerprint',
+    after: '',
+    breaks: 'a kept default has the type and the row that the schema gives it',
+  },
+  {
+    id: 'queue: keep as an input a time that the schema ignores',
+    area: 'coordination',
+    file: 'src/recipes/queue/defaults.ts',
+    before: 'time === undefined || (await this.#usesTime(time))',
+    after: 'true',
+    breaks: 'every attempt sees the same job',
+  },
 ]
