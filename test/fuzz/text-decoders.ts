@@ -35,6 +35,7 @@ import { FlotillaError } from '../../src/protocol/index.ts'
 import { parseDefinition } from '../../src/recipes/collection/definition.ts'
 import { Layout } from '../../src/recipes/collection/layout.ts'
 import { parseExact, parseRecord, recordText } from '../../src/recipes/collection/record-json.ts'
+import { parseKept, patchesOf, withInputs, withPatches } from '../../src/recipes/queue/kept-defaults.ts'
 import { decodeSnapshotId, encodeSnapshotId } from '../../src/router/read-snapshots/snapshot-id.ts'
 import { decodeToken, encodeToken } from '../../src/router/watch/watch-token.ts'
 import { formatHistory, parseHistory } from '../../src/testing/index.ts'
@@ -131,6 +132,21 @@ export const TEXT_DECODERS: readonly Decoder[] = [
     covers: ['src/protocol/coordination/job-details.ts#decodeDetails'],
     decode: (bytes) => decodeDetails(Buffer.from(bytes).toString('latin1')) !== undefined,
     seeds: [encodeDetails({ lastError: 'GET /a', failedAt: 1, scheduledAt: 2, defaults: '[]' })].map(bytesOf),
+  },
+  {
+    name: 'kept defaults of a job',
+    covers: ['src/recipes/queue/kept-defaults.ts#parseKept'],
+    decode(bytes) {
+      const { inputs, patches } = parseKept(textOf(bytes))
+      withPatches(withInputs({ rows: [{}] }, inputs), patches)
+      return inputs.length > 0
+    },
+    seeds: [
+      JSON.stringify({
+        inputs: [[[['rows', '0', 'at'], '\0Date 1800000000000']], [[['meta', 'serial'], '\0BigInt 7']]],
+        patches: patchesOf({ id: 'a' }, [[['id'], 'b']]),
+      }),
+    ].map(bytesOf),
   },
   {
     name: 'definition of a schedule',
