@@ -8,8 +8,6 @@ export interface AddedField {
   readonly inOutput: Path
   readonly inInput: Path
   readonly tree: Tree
-  /** What the input has there. */
-  readonly given: Tree | undefined
 }
 
 /** An object that the input lacks is reported after its fields. An array that it lacks is reported only as a whole. */
@@ -28,7 +26,7 @@ export function addedFields(input: Tree, output: Tree): AddedField[] {
     }
     const hasFields = isBranch(tree) && !isList(tree) && (isBranch(given) || (given === undefined && !isInstance(tree)))
     if (hasFields) for (const [name, field] of fieldsOf(tree)) visitChild(field, name)
-    if (!(hasFields && isBranch(given))) found.push({ inOutput, inInput, tree, given })
+    if (!(hasFields && isBranch(given))) found.push({ inOutput, inInput, tree })
   }
   if (input !== output) visit(input, output, [], [])
   return found

@@ -2,8 +2,8 @@
  * Makes every attempt of a typed job see the same defaults. A schema generates them anew in each validation, so the first
  * worker stores those that it received, before it runs the handler.
  *
- * 1. A field is *generated* if further validations give it another value, or if the schema has added what may be a time.
- *    A constant or a conversion thus costs no request.
+ * 1. A field is *generated* if further validations give it another value, or if it looks like a time that the job lacks.
+ *    Other constants and conversions cost no request.
  * 2. The worker adds the generated fields to the job's JSON and validates that. Those that the schema returns unchanged
  *    are kept as *inputs*. Later workers add them too, so derived fields follow, and their own schema checks the result.
  * 3. What still varies, such as a default that the schema renames or transforms, is kept as a *patch* of the output.
@@ -16,9 +16,10 @@
  * Filling in the defaults at the push instead would miss the jobs of other producers, give all jobs of a schedule the same
  * ones, and make a repeated push differ from the first.
  */
-import { isPromise, LIMITS } from '../../base/index.ts'
+import { isPromise, LIMITS, present } from '../../base/index.ts'
 import type { Schema } from '../../client/index.ts'
 import { type AddedField, addedFields } from './added-fields.ts'
+import { clockReadings } from './clock-readings.ts'
 import {
   type Group,
   type KeptDefaults,
@@ -29,16 +30,21 @@ import {
   withPatches,
 } from './kept-defaults.ts'
 import {
+  childOf,
+  DEPTH_MAX,
   differences,
-  fromTree,
   isBranch,
   isExact,
+  isList,
+  isPlain,
   leavesOf,
+  ownField,
   type Part,
   type Path,
   PathSet,
   type Tree,
   treeOf,
+  typeOf,
 } from './value-tree.ts'
 
 /** A random choice among few values often repeats, so a small job with a synchronous schema is validated several times. */
@@ -48,8 +54,6 @@ const REPEATED_BYTES_MAX = 16 * 1024
 const GROUPS_MAX = 16
 /** The rows of a large job leave room for patches. */
 const INPUTS_CHARS_MAX = LIMITS.jobDefaultsCharsMax * (7 / 8)
-/** A date, a time of day, a Unix time or a year, but no piece of a UUID. The clock may not advance between validations. */
-const TIME = /\d{4}-\d\d-\d\d|\d:\d\d|(?<![\da-f])(\d{9,}|20[2-9]\d(\d\d){0,2})(?![\da-f]|-[\da-f]{4})/i
 
 type Valid<Value> = { readonly value: Value } | undefined
 
@@ -74,14 +78,21 @@ export class DefaultedJob<Value> {
   /** Returns the job's value with its kept defaults. `decode` validates the JSON alone, and throws if that is invalid. */
   async restore(decode: () => Value | Promise<Value>): Promise<Value> {
     const { inputs, patches } = this.#kept
-    let result = inputs.length === 0 ? undefined : await this.#validate(inputs)
-    if (result !== undefined) this.#inputs = inputs
-    else {
-      result = { value: await decode() }
-      for (const group of inputs) {
-        const accepted = await this.#validate([...this.#inputs, group])
-        if (accepted !== undefined) [result, this.#inputs] = [accepted, [...this.#inputs, group]]
-      }
+    const input = inputs.length === 0 ? null : treeOf(this.#parse())
+    let plain: { readonly value: Value } | undefined
+    const validatePlain = async () => (plain ??= { value: await decode() })
+    const accept = async (groups: readonly Group[]): Promise<Valid<Value>> => {
+      const accepted = await this.#validate(groups)
+      const objects = groups.filter((group) => group.some((part) => addsObject(input, part)))
+      if (accepted === undefined) return undefined
+      if (objects.length > 0 && !onlyFillsIn(objects, accepted.value, (await validatePlain()).value)) return undefined
+      this.#inputs = groups
+      return accepted
+    }
+    let result = inputs.length === 0 ? undefined : await accept(inputs)
+    if (result === undefined) {
+      result = await validatePlain()
+      for (const group of inputs) result = (await accept([...this.#inputs, group])) ?? result
     }
     const { value, patched } = withPatches(result.value, patches)
     this.#patched = patched
@@ -90,6 +101,7 @@ export class DefaultedJob<Value> {
 
   /** Returns the defaults to store for the value of `restore`, or undefined if there are no new ones. */
   async toKeep(value: Value): Promise<string | undefined> {
+    if (isWithin(value, withInputs(this.#parse(), this.#inputs))) return undefined
     const output = treeOf(value)
     const { inputs, patches } = this.#kept
     const kept = { inputs: [...inputs], patches: [...patches] }
@@ -121,25 +133,33 @@ export class DefaultedJob<Value> {
       for (const part of other === undefined ? [] : differences(output, other))
         varying.set(JSON.stringify(part[0]), part)
     }
-    const added = addedFields(input, output)
-    const known = new PathSet([...this.#patched, ...varying.values().map(([path]) => path)])
-    const times = added
-      .flatMap(({ inOutput, tree, given }) => (given ? [] : leavesOf([inOutput, tree])))
-      .filter(([path, leaf]) => isTime(leaf) && !known.covers(path))
-    return varying.size + times.length === 0 ? undefined : { input, added, varying: [...varying.values()], times }
+    const added = new Set(
+      this.#inputs
+        .flat()
+        .flatMap(leavesOf)
+        .map(([, leaf]) => leaf),
+    )
+    const readings = clockReadings(added.size === 0 ? input : treeOf(this.#parse()), output).difference(added)
+    const patched = new PathSet(this.#patched)
+    const leaves = readings.size === 0 ? [] : leavesOf([[], output])
+    const times = leaves.filter(([path, leaf]) => readings.has(leaf) && !patched.covers(path))
+    return varying.size + times.length === 0 ? undefined : { input, varying: [...varying.values()], times }
   }
 
   /** Returns the added fields with which the schema reproduces `output`, or at least those fields. */
-  async #inputsFor(output: Tree, { added, varying, times }: Generated): Promise<Group[]> {
+  async #inputsFor(output: Tree, { input, varying, times }: Generated): Promise<Group[]> {
     const generated = new PathSet([...varying, ...times].map(([path]) => path))
-    const timed = new PathSet(times.map(([path]) => path))
-    const candidates = added.filter(({ inOutput, inInput }) => inInput.length > 0 && generated.overlaps(inOutput))
-    const isObject = ({ tree }: AddedField) => isBranch(tree) && !Array.isArray(tree)
+    const varied = new PathSet(varying.map(([path]) => path))
+    const timed = new PathSet(times.map(([path]) => path).filter((path) => !varied.covers(path)))
+    const candidates = addedFields(input, output).filter(
+      ({ inOutput, inInput }) => inInput.length > 0 && generated.overlaps(inOutput),
+    )
+    const isObject = ({ tree }: AddedField) => isBranch(tree) && !isList(tree)
     const toTry = async (fields: readonly AddedField[]): Promise<AddedField[][]> => {
       const groups: AddedField[][] = []
       for (const group of grouped(fields)) {
         const time = group.find(({ inOutput }) => timed.overlaps(inOutput))
-        if (time === undefined || (await this.#usesTime(time))) groups.push(group)
+        if (time === undefined || (await this.#usesTime(time, timed))) groups.push(group)
       }
       return groups
     }
@@ -170,9 +190,12 @@ export class DefaultedJob<Value> {
   }
 
   /** A time is reproduced even by a schema that ignores it, so this offers another one. A rejection shows that it is read. */
-  async #usesTime({ inInput, tree }: AddedField): Promise<boolean> {
-    const time = leavesOf([[], tree]).find(([, leaf]) => isTime(leaf)) as Part
-    const text = String(time[1]).replace(TIME, (found) => ((Number(found[0]) % 9) + 1).toString() + found.slice(1))
+  async #usesTime({ inInput, inOutput, tree }: AddedField, timed: PathSet): Promise<boolean> {
+    const time = present(
+      leavesOf([[], tree]).find(([path]) => timed.covers([...inOutput, ...path])),
+      'a time',
+    )
+    const text = String(time[1]).replace(/\d/, (digit) => String((Number(digit) % 9) + 1))
     const other = typeof time[1] === 'number' ? Number(text) : text
     const output = await this.#outputWith([[[[...inInput, ...time[0]], other]], [[inInput, tree]]])
     return output === undefined || leavesOf([[], output]).some(([, leaf]) => leaf === other)
@@ -199,36 +222,44 @@ export class DefaultedJob<Value> {
 
 interface Generated {
   readonly input: Tree
-  readonly added: readonly AddedField[]
   readonly varying: readonly Part[]
-  /** The added leaves that have not varied, but may be times. */
   readonly times: readonly Part[]
 }
 
-/** The outermost patches come first. A time that the job contains under another name needs none. */
-function patchesFor(output: Tree, { input, varying, times }: Generated): Patch[] {
-  const given = new Set(leavesOf([[], input]).flatMap(([, leaf]) => (isTime(leaf) ? [instantOf(leaf)] : [])))
-  const parts = [...varying, ...times.filter(([, leaf]) => !given.has(instantOf(leaf)))]
-  const all = new PathSet(parts.map(([path]) => path))
-  const outermost = parts.filter(([path]) => path.length === 0 || !all.covers(path.slice(0, -1)))
+/** The outermost patches come first. */
+function patchesFor(output: Tree, { varying, times }: Generated): Patch[] {
+  const parts = new Map([...varying, ...times].map((part) => [JSON.stringify(part[0]), part]))
+  const all = new PathSet(parts.values().map(([path]) => path))
+  const outermost = [...parts.values()].filter(([path]) => path.length === 0 || !all.covers(path.slice(0, -1)))
+  const readings = new Set(times.map(([, leaf]) => leaf))
+  // Any other part that cannot be stored may vary because its row has moved.
+  const isUsable = ({ parts: own }: Patch) =>
+    own.some(([, tree]) => isExact(tree)) && own.every(([, tree]) => isExact(tree) || readings.has(tree))
   return patchesOf(output, outermost)
-    .filter((patch) => patch.parts.every(([, tree]) => isExact(tree)))
+    .filter(isUsable)
     .sort((one, other) => one.at.length - other.at.length)
 }
 
+function addsObject(input: Tree, [path, tree]: Part): boolean {
+  return (isBranch(tree) && !isList(tree)) || !isBranch(path.slice(0, -1).reduce<Tree | undefined>(childOf, input))
+}
+
+/**
+ * Another version of the schema may have no such objects by default, or other ones. This one takes them only if it returns
+ * their values, and as many fields of each type as without them.
+ */
+function onlyFillsIn(groups: readonly Group[], output: unknown, plain: unknown): boolean {
+  const valuesOf = (part: Part): Tree[] => leavesOf(part).map(([, leaf]) => leaf)
+  const [returned, others] = [valuesOf([[], treeOf(output)]), valuesOf([[], treeOf(plain)])]
+  const typesOf = (values: readonly Tree[]) => values.map(typeOf).sort().join()
+  return typesOf(returned) === typesOf(others) && new Set(groups.flat().flatMap(valuesOf)).isSubsetOf(new Set(returned))
+}
+
 /** Whether the schema has only removed fields. */
-function isWithin(output: Tree, input: Tree | undefined): boolean {
-  if (!isBranch(output) || !isBranch(input)) return output === input
-  return Object.entries(output).every(([name, field]) => isWithin(field, Reflect.get(input, name)))
-}
-
-function isTime(leaf: Tree): boolean {
-  return TIME.test(String(leaf))
-}
-
-function instantOf(leaf: Tree): unknown {
-  const value = fromTree(leaf)
-  return typeof value === 'bigint' ? Number(value) : new Date(value as string).getTime() || value
+function isWithin(output: unknown, input: unknown, depth = 0): boolean {
+  if (output === input) return true
+  if (!isPlain(output) || !isPlain(input) || depth >= DEPTH_MAX) return false
+  return Object.keys(output).every((name) => isWithin(ownField(output, name), Reflect.get(input, name), depth + 1))
 }
 
 /** The same field of all rows forms one group. If objects have ids for names, only the last name counts. */

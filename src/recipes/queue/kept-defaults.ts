@@ -14,6 +14,7 @@ import {
   fieldsOf,
   fromTree,
   isBranch,
+  isExact,
   isInstance,
   isList,
   isPlain,
@@ -65,7 +66,10 @@ export function withInputs(input: unknown, groups: readonly Group[]): unknown {
   return groups.flat().reduceRight((root, [path, tree]) => put(root, path, tree), input)
 }
 
-/** Applies each patch whose fingerprint matches, and returns the paths that it has replaced. */
+/**
+ * Applies each patch whose fingerprint matches, and returns the paths that they cover. It copies the objects on the way,
+ * because the application may share them. A part that cannot be read back stays as it is.
+ */
 export function withPatches<Value>(output: Value, patches: readonly Patch[]): { value: Value; patched: Path[] } {
   if (patches.length === 0) return { value: output, patched: [] }
   const tree = treeOf(output)
@@ -74,17 +78,21 @@ export function withPatches<Value>(output: Value, patches: readonly Patch[]): { 
     const isMatch = scope !== undefined && fingerprintOf(scope, patch.parts) === patch.fingerprint
     return isMatch ? patch.parts.map(([path, each]): Part => [[...patch.at, ...path], each]) : []
   })
+  const copies = new Set<unknown>()
   const put = (parent: unknown, [name, ...rest]: Path, part: Tree): unknown => {
     if (name === undefined) return fromTree(part)
     if (!isPlain(parent) || ownField(parent, name) === undefined) return parent
-    const value = put(ownField(parent, name), rest, part)
-    if (value === ownField(parent, name) || Reflect.set(parent as object, name, value)) return parent
-    // The schema has frozen it.
-    return Object.freeze(
-      Array.isArray(parent) ? parent.with(Number(name), value) : { ...Object(parent), [name]: value },
-    )
+    const copy = copies.has(parent)
+      ? parent
+      : Array.isArray(parent)
+        ? [...parent]
+        : Object.setPrototypeOf({ ...parent }, Object.getPrototypeOf(parent))
+    copies.add(copy)
+    Reflect.set(copy, name, put(ownField(parent, name), rest, part))
+    return copy
   }
-  const value = parts.reduceRight((root, [path, part]) => put(root, path, part), output as unknown) as Value
+  const exact = parts.filter(([, part]) => isExact(part))
+  const value = exact.reduceRight((root, [path, part]) => put(root, path, part), output as unknown) as Value
   return { value, patched: parts.map(([path]) => path) }
 }
 

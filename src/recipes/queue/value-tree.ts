@@ -8,7 +8,8 @@
  * | `\0Text TEXT` | An object whose `toJSON` returns that text, such as a `URL`. It is read back as the text |
  * | `\0Other TEXT` | Anything else, which cannot be read back |
  *
- * Any other instance of a class is a record of its own fields, or of a map's or set's values, with the field `\0`.
+ * Any other instance of a class is a record with the field `\0`. It has the instance's own fields, those that its `toJSON`
+ * returns, or the values of a map or set.
  */
 import { isDate } from '../../base/index.ts'
 
@@ -17,44 +18,55 @@ export type Tree = null | boolean | number | string | Branch
 export type Branch = readonly Tree[] | { readonly [name: string]: Tree }
 export type Part = readonly [path: Path, tree: Tree]
 
-const DEPTH_MAX = 64
+export const DEPTH_MAX = 64
+const REVISITS_MAX = 10_000
 const TAG = '\0'
 const TAGGED = /^\0(\w+) (.*)$/s
 const OTHER = `${TAG}Other `
 
-/** Runs no getter. An object that contains objects is pictured only once, so a graph costs no more than its size. */
-export function treeOf(value: unknown, depth = 0, seen = new Set<object>()): Tree {
-  if (typeof value === 'string') return value.startsWith(TAG) ? `${TAG}String ${value}` : value
-  if (value === null || typeof value === 'boolean' || Number.isFinite(value)) return value as Tree
-  if (typeof value === 'bigint') return `${TAG}BigInt ${value}`
-  if (typeof value !== 'object') return OTHER + typeof value
-  if (isDate(value)) return `${TAG}Date ${value.getTime()}`
-  if (depth >= DEPTH_MAX || seen.has(value) || ArrayBuffer.isView(value)) return OTHER
-  const text: unknown = isPlain(value) ? undefined : jsonOf(value)
-  if (typeof text === 'string') return `${TAG}Text ${text}`
-  seen.add(value)
-  let branch: Branch
-  if (Array.isArray(value)) branch = Array.from(value, (each) => treeOf(each, depth + 1, seen))
-  else {
+/** Runs no getter. A cycle is cut, and so are shared objects beyond a limit, so that a graph costs little more than its size. */
+export function treeOf(root: unknown): Tree {
+  const ancestors: object[] = []
+  const seen = new Set<object>()
+  let revisits = 0
+  const visit = (value: unknown): Tree => {
+    if (typeof value === 'string') return value.startsWith(TAG) ? `${TAG}String ${value}` : value
+    if (value === null || typeof value === 'boolean' || Number.isFinite(value)) return value as Tree
+    if (typeof value === 'bigint') return `${TAG}BigInt ${value}`
+    if (typeof value !== 'object') return OTHER + typeof value
+    if (isDate(value)) return `${TAG}Date ${value.getTime()}`
+    if (ancestors.length >= DEPTH_MAX || ArrayBuffer.isView(value)) return OTHER
+    if (seen.has(value) && (ancestors.includes(value) || ++revisits > REVISITS_MAX)) return OTHER
+    const source = isPlain(value) ? value : contentOf(value)
+    if (typeof source === 'string') return `${TAG}Text ${source}`
+    seen.add(value)
+    ancestors.push(value)
+    const branch = Array.isArray(value) ? Array.from(value, visit) : recordOf(source, !isPlain(value))
+    ancestors.pop()
+    return branch
+  }
+  const recordOf = (source: object, isMarked: boolean): Branch => {
     const fields: Record<string, Tree> = Object.create(null)
-    if (!isPlain(value)) fields[TAG] = OTHER
-    const source = value instanceof Map || value instanceof Set ? [...value.values()] : value
+    if (isMarked) fields[TAG] = OTHER
     for (const name of Object.keys(source)) {
       const field = ownField(source, name)
-      if (field !== undefined) fields[name] = treeOf(field, depth + 1, seen)
+      if (field !== undefined) fields[name] = visit(field)
     }
-    branch = fields
+    return fields
   }
-  if (!Object.values(branch).some(isBranch)) seen.delete(value)
-  return branch
+  return visit(root)
 }
 
-function jsonOf(instance: { toJSON?: () => unknown }): unknown {
+function contentOf(instance: { toJSON?: () => unknown }): object | string {
+  if (instance instanceof Map && instance.keys().every((key) => typeof key === 'string'))
+    return Object.fromEntries(instance)
+  if (instance instanceof Map || instance instanceof Set) return [...instance.values()]
   try {
-    return instance.toJSON?.()
+    const json = instance.toJSON?.()
+    return typeof json === 'string' || isPlain(json) ? json : instance
   } catch {
     // The job is valid even if its value cannot be serialised.
-    return undefined
+    return instance
   }
 }
 
@@ -153,7 +165,7 @@ export function ownField(parent: unknown, name: string): unknown {
 }
 
 /** An array or a record, and not an instance of a class. */
-export function isPlain(value: unknown): boolean {
+export function isPlain(value: unknown): value is object {
   if (typeof value !== 'object' || value === null) return false
   return Array.isArray(value) || [Object.prototype, null].includes(Object.getPrototypeOf(value))
 }

@@ -212,6 +212,21 @@ for (const [name, schema, job] of [
   ['a renamed time', z.object({ key: seconds }).transform(renamed), {}],
   ['a frozen object with a renamed key', z.object({ key }).transform(renamed).readonly(), {}],
   ['an instance of a class', z.object({ key }).transform((fields) => new Order(fields)), {}],
+  [
+    'a time that replaces a given value',
+    z.object({ due: z.number().transform((s) => Math.floor(Date.now() / 1_000) + s) }),
+    { due: 60 },
+  ],
+  [
+    'a time that equals a given one',
+    z.object({ sent: z.number(), at: seconds }),
+    { sent: () => Math.floor(Date.now() / 1_000) },
+  ],
+  [
+    'a map by names',
+    z.record(z.string(), z.object({ key })).transform((all) => new Map(Object.entries(all))),
+    { a: {} },
+  ],
   ['a map', keyed.transform((all) => new Map(all.map((row) => [row.key, row]))), TWO],
   ['an array that is sorted asynchronously', rowsOf(keyed.transform(async (all) => byKey(all))), { rows: TWO }],
   ['a filtered array with times', rowsOf(timed.transform((all) => all.slice(1))), { rows: TWO }],
@@ -226,7 +241,7 @@ for (const [name, schema, job] of [
       // A random order can repeat by chance.
       for (let round = 0; round < 12; round++) {
         const raw = new Queue(db, `q${round}`)
-        await raw.push(JSON.stringify(job))
+        await raw.push(JSON.stringify(job, (_, field) => (typeof field === 'function' ? field() : field)))
         const values = await valuesOfOneJob(raw.json(schema as z.ZodType))
         assert.deepEqual(values, Array(5).fill(values[0]))
       }
@@ -273,12 +288,18 @@ test('workers whose schemas give a default different types each keep their own',
   TestCluster.with(CLUSTER, async ({ client: db }) => {
     const raw = new Queue(db, 'q')
     await raw.push('{}')
-    const schemas: z.ZodType[] = [z.object({ key }), z.object({ key: z.number().default(Math.random) })]
+    const schemas: z.ZodType[] = [
+      z.object({ key, at: z.date().default(() => new Date()) }),
+      z.object({
+        key: z.number().default(Math.random),
+        at: z.string().catch(() => new Date().toISOString().slice(0, 19)),
+      }),
+    ]
     const values: unknown[] = []
     for (const schema of [...schemas, ...schemas]) {
       const job = await take(raw.json(schema))
       values.push(job.value)
-      await job.giveBack()
+      await job.giveBack({ delay: 1_000 })
     }
     assert.deepEqual(values.slice(2), values.slice(0, 2))
   }))
@@ -394,4 +415,54 @@ test('a later schema that rejects one default keeps the others', () =>
     const first = await take(raw.json(z.object({ dropped: key, key })))
     await first.giveBack()
     assert.deepEqual((await take(raw.json(z.strictObject({ key })))).value, { key: first.value.key })
+  }))
+
+test('a kept field does not change an object that the application shares', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const plan = { changed: '2026-01-01' }
+    const queue = new Queue(db, 'q').json(z.object({}).transform(() => ({ plan })))
+    await queue.push({})
+    await (await take(queue)).giveBack()
+    plan.changed = '2026-02-02'
+    assert.deepEqual(
+      [(await take(queue)).value, plan],
+      [{ plan: { changed: '2026-01-01' } }, { changed: '2026-02-02' }],
+    )
+  }))
+
+test('a corrected schema computes its numbers again', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const raw = new Queue(db, 'q')
+    await raw.push('{"phone":"5551234567"}')
+    for (const n of [1, 2]) {
+      const computed = { third: (10 * n) / 3, bytes: n * 1e9, cents: n * 2_021 }
+      const schema = z.object({ phone: z.string() }).transform(({ phone }) => ({ phone: `+${n}${phone}`, ...computed }))
+      const job = await take(raw.json(schema))
+      assert.deepEqual(job.value, { phone: `+${n}5551234567`, ...computed })
+      await job.giveBack()
+    }
+  }))
+
+const channel = z.object({ by: z.string().default('email') })
+
+for (const [name, earlier, expected] of [
+  ['none', channel.optional(), {}],
+  ['another one', channel.default({ by: 'post' }), { notify: { by: 'post' } }],
+] as const)
+  test(`the default object of a later schema does not reach an earlier one that has ${name}`, () =>
+    TestCluster.with(CLUSTER, async ({ client: db }) => {
+      const raw = new Queue(db, 'q')
+      await raw.push('{}')
+      await (await take(raw.json(z.object({ notify: meta({}) })))).giveBack()
+      assert.deepEqual((await take(raw.json(z.object({ notify: earlier })))).value, expected)
+    }))
+
+test('a time that cannot be stored leaves the renamed keys of its rows', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const at = seconds.transform((time) => new URL(`https://example.com/?at=${time}`))
+    const raw = new Queue(db, 'q')
+    await raw.push('[{},{}]')
+    const values = await valuesOfOneJob(raw.json(z.array(z.object({ key, at }).transform(renamed))))
+    const ids = (values as { id: string }[][]).map((rows) => rows.map(({ id }) => id))
+    assert.deepEqual(ids, Array(5).fill(ids[0]))
   }))
