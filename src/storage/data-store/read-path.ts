@@ -163,7 +163,14 @@ export class ReadPath {
   }
 
   count(options: ScanOptions): Promise<RecordCount> {
-    return this.#counts.count({ ...options, end: options.end ?? USER_KEYS_END }, (page) => this.scan(page))
+    return this.#counts.count({ ...options, end: options.end ?? USER_KEYS_END }, (page) => this.#scanToCount(page))
+  }
+
+  /** The first page may come from the cached ranges, which spare it the tombstones at the head of a queue. */
+  #scanToCount(options: ScanOptions): Promise<ScanPage> {
+    if (!this.#kv.verifiesKeys || !options.start.endsWith('\0')) return this.scan(options)
+    const keys = { ...options, keysOnly: true }
+    return this.#merge(this.#capture(keys), keys, new PageBuilder(keys), true)
   }
 
   peekCount({ start, end = USER_KEYS_END }: KeyRange): RecordCount | undefined {
@@ -225,10 +232,16 @@ export class ReadPath {
     return captureOverlay(this.#overlay.generations(options), options)
   }
 
-  #merge(slice: OverlaySlice, options: ScanOptions, page: PageBuilder): Promise<ScanPage> {
-    // Values are read even for a keys-only scan, because their checksums cover the keys. Expiry index entries are
-    // exempt: readers verify them against the record.
-    const keysOnly = options.keysOnly && options.start >= EXPIRY_INDEX.start
+  /**
+   * By default, values are read even for a keys-only scan, because their checksums cover the keys. Expiry index entries are
+   * exempt: readers verify them against the record.
+   */
+  #merge(
+    slice: OverlaySlice,
+    options: ScanOptions,
+    page: PageBuilder,
+    keysOnly = options.keysOnly && options.start >= EXPIRY_INDEX.start,
+  ): Promise<ScanPage> {
     const limit = engineEntriesMax(slice, options)
     const range = engineRange(options)
     return scanMerged(slice, options, (iterated) => this.#kv.iterate(range, { ...iterated, keysOnly, limit }), page)
