@@ -141,6 +141,16 @@ test('deleting the key revokes the lock', async () => {
   assert.match(String(lock.signal.reason), /no longer exists/)
 })
 
+test('a revoked holder does not renew the lock of its successor', async () => {
+  const world = new LockWorld(new SeededRandom(7))
+  const [one, other] = holders(world, 1, 1) as [Holder, Holder]
+  const revoked = await take(world, one)
+  world.keys.clear()
+  const successor = await take(world, other, { wait: 0 })
+  await world.advance(TTL * 1000)
+  assert.deepEqual([revoked.isHeld, successor.isHeld], [false, true])
+})
+
 test('a revoked holder does not release the lock of its successor', async () => {
   const world = new LockWorld(new SeededRandom(7))
   const [one, other] = holders(world, 1, 1) as [Holder, Holder]

@@ -70,6 +70,20 @@ test('a revocation takes effect on a store whose settings version is ahead, as a
     assert.deepEqual(await s4.statuses(token), [401])
   }))
 
+test('a store whose settings version is ahead doubts them after any push, and reads them again', () =>
+  withCluster(4, async (cluster) => {
+    const s1 = await openGateway(cluster, 's1')
+    await (await openGateway(cluster, 's4')).create('first')
+    const { settings } = cluster.store('s4')
+    await poll('s4 has confirmed its settings', WAIT_MS, () => settings.isConfirmed)
+    settings.learn({ ...settings.config, version: 100 })
+    const confirmations: boolean[] = []
+    settings.follow(() => confirmations.push(settings.isConfirmed))
+    await s1.create('second')
+    await poll('s4 has the new token', WAIT_MS, () => settings.config.settings.has('tokens.second'))
+    assert.deepEqual(confirmations, [false, true])
+  }))
+
 test('a cache whose version is ahead learns of a revocation without a push', () =>
   withCluster(3, async (cluster) => {
     const cache = new SettingsCache()

@@ -73,7 +73,7 @@ export const SETTINGS_MUTANTS: readonly Mutant[] = [
     file: 'src/store/requests/request-handler.ts',
     before: 'settings.acceptPush(',
     after: 'settings.learn(',
-    breaks: 'a store that has confirmed a revocation rejects the token',
+    breaks: 'a store that has acknowledged a push no longer trusts other settings',
   },
   {
     id: 'disclose data under unconfirmed settings',
