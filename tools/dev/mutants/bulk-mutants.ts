@@ -19,7 +19,7 @@ export const BULK_MUTANTS: readonly Mutant[] = [
     breaks: 'every record of an acknowledged ingest is durable',
   },
   {
-    id: 'retain the results of snapshot worker tasks',
+    id: 'retain the finished tasks of snapshot workers',
     area: 'bulk',
     file: 'src/storage/raft-snapshots/worker-pool.ts',
     before: 'this.#unfinished.delete(reject)',

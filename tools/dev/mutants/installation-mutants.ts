@@ -11,12 +11,12 @@ export const INSTALLATION_MUTANTS: readonly Mutant[] = [
     breaks: 'a task runs only in the build that created it',
   },
   {
-    id: 'accept a task without a build id',
+    id: 'accept a task of another build',
     area: 'installation',
     file: 'src/installation/installed-build.ts',
     before: 'if (sender !== BUILD_ID)',
-    after: 'if (sender !== undefined && sender !== BUILD_ID)',
-    breaks: 'the workers refuse the tasks of releases that send no build id',
+    after: 'if (sender === undefined)',
+    breaks: 'a task runs only in the build that created it',
   },
   {
     id: 'repeat a snapshot task that has begun',
