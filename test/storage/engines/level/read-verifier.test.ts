@@ -117,7 +117,7 @@ test('a get passes the check of a long range, which still finds a defect in its 
 test('a scan without values detects a key that corruption has lowered, at the end of its page', async (t) => {
   const { directory, file } = await writeTable()
   const content = await fs.readFile(file)
-  content.write('a', content.indexOf(keyOf(100)))
+  content.write(keyOf(91), content.indexOf(keyOf(100)))
   await fs.writeFile(file, content)
   const verifier = new ReadVerifier(directory, testClock)
   const kv = await LevelKvStore.open({ directory, cacheBytes: 1 << 20, writeBufferBytes: 1 << 20 }, verifier)
