@@ -27,14 +27,6 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     breaks: 'a scan never omits a key because of corruption',
   },
   {
-    id: 'trust the last key of a page without values',
-    area: 'corrupt tables',
-    file: 'src/storage/engines/level/level-reads.ts',
-    before: '? remaining : covered',
-    after: '? covered : covered',
-    breaks: 'a count verifies every block that it has read',
-  },
-  {
     id: 'start a merge before its early checks',
     area: 'corrupt tables',
     file: 'src/storage/engines/level/read-verifier.ts',

@@ -191,10 +191,6 @@ class StopSignal {
   }
 }
 
-function ascendsFrom(start: EngineKey, page: readonly EngineEntry[]): boolean {
-  return page.every(([key], i) => key >= (page[i - 1]?.[0] ?? start))
-}
-
 function limitOf({ limit }: IterateOptions): number {
   return limit !== undefined && limit < LIMIT_MAX ? limit : Number.POSITIVE_INFINITY
 }
@@ -211,8 +207,6 @@ class LevelIterator implements EngineIterator {
   readonly #check: ReadCheck | undefined
   readonly #onClosed: (iterator: LevelIterator) => void
   readonly #checksEachPage: boolean
-  /** Whether the iterator ascends without values, whose checksums would reveal a corrupt key. */
-  readonly #checksOrder: boolean
   /** The ranges of the pages whose tables have not been verified. */
   readonly #unchecked: EngineRange[] = []
   #reading: Promise<EngineEntry[]> | undefined
@@ -236,7 +230,6 @@ class LevelIterator implements EngineIterator {
     this.#range = range
     this.#remaining = limitOf(options)
     this.#checksEachPage = options.checksEachPage === true
-    this.#checksOrder = options.keysOnly && !options.reverse
     this.#check = check
     this.#onClosed = onClosed
   }
@@ -246,10 +239,8 @@ class LevelIterator implements EngineIterator {
     // Asking for more than the limit ends the iterator within this read, so `verify` needs no trip to the thread pool.
     const page = await this.#read(itemsMax < this.#remaining ? itemsMax : this.#remaining + 1)
     this.#remaining -= page.length
-    const { remaining } = this.#position
-    const covered = this.#position.advance(page)
-    // After a key that is too low, the page does not tell which blocks it has come from.
-    this.#unchecked.push(this.#checksOrder && !ascendsFrom(remaining.start, page) ? remaining : covered)
+    // LevelDB skips a key that corruption has put out of order, so the last key bounds the blocks that were read.
+    this.#unchecked.push(this.#position.advance(page))
     if (page.length === 0) await this.#finish()
     else if (this.#checksEachPage) await this.#checkPages()
     return page
