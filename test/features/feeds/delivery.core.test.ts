@@ -93,7 +93,7 @@ describe('a feed', { skip: SKIP.nats }, () => {
   })
 
   it('reports a denied subject, and delivers the change once it is allowed', async (t) => {
-    const denying = await startBroker(t, (text) => text.replace(/"shop.>".*/, ''))
+    const denying = await startBroker(t, (text) => text.replace('"shop.>",', ''))
     const feed = await startFeed(t, denying.url)
     await feed.send('PUT', 'order/1')
     await feed.untilError('PERMISSION_DENIED')
