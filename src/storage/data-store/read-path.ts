@@ -144,7 +144,7 @@ export class ReadPath {
   /** Reads the cached ranges, captures the overlay and opens the iterator synchronously, for a consistent view. */
   scan(options: ScanOptions): Promise<ScanPage> {
     const { start, end = USER_KEYS_END } = options
-    if (start < end && end <= USER_KEYS_END) return this.#scanRecords({ ...options, end }, false)
+    if (start < end && end <= USER_KEYS_END) return this.#scanRecords({ ...options, end }, 'scan')
     return this.#merge(this.#capture(options), options, new PageBuilder(options))
   }
 
@@ -163,28 +163,23 @@ export class ReadPath {
   }
 
   count(options: ScanOptions): Promise<RecordCount> {
-    return this.#counts.count({ ...options, end: options.end ?? USER_KEYS_END }, (page) => this.#scanToCount(page))
-  }
-
-  /** The first page may come from the cached ranges, which spare it the tombstones at the head of a queue. */
-  #scanToCount(options: ScanOptions): Promise<ScanPage> {
-    if (!this.#kv.verifiesKeys || !options.start.endsWith('\0')) return this.scan(options)
-    const keys = { ...options, keysOnly: true }
-    return this.#merge(this.#capture(keys), keys, new PageBuilder(keys), true)
+    return this.#counts.count({ ...options, end: options.end ?? USER_KEYS_END }, (page) =>
+      page.start < page.end && page.end <= USER_KEYS_END ? this.#scanRecords(page, 'count') : this.scan(page),
+    )
   }
 
   peekCount({ start, end = USER_KEYS_END }: KeyRange): RecordCount | undefined {
     return this.#counts.peek({ start, end })
   }
 
-  #scanRecords(options: ScanOptions & DirectedScan, isExtension: boolean): Promise<ScanPage> {
+  #scanRecords(options: ScanOptions & DirectedScan, purpose: 'scan' | 'extension' | 'count'): Promise<ScanPage> {
     const { start, end, reverse, itemsMax } = options
     const page = new PageBuilder(options)
     const scan = { start, end, reverse, itemsMax }
     // The limit of a page of keys or truncated values says little about the records that it needs.
     const isWhole = !options.keysOnly && options.headBytes === undefined
     const bytesMax = isWhole ? options.bytesMax : Math.max(options.bytesMax, RANGE_BYTES_MAX)
-    const cached = this.#ranges.read(scan, bytesMax, isExtension ? 'extension' : 'scan')
+    const cached = this.#ranges.read(scan, bytesMax, purpose === 'count' ? 'scan' : purpose)
     const records = cached?.records ?? []
     let rest = options
     if (cached !== undefined) {
@@ -194,19 +189,21 @@ export class ReadPath {
     }
     const slice = this.#capture(rest)
     const observation = this.#ranges.observe(scan, cached?.followed, slice)
-    if (observation === undefined) return this.#mergeUnobserved(scan, slice, rest, page)
+    if (observation === undefined) {
+      // A count needs values only to cache them, or for their checksums.
+      const omitsValues = purpose === 'count' && cached === undefined && this.#kv.verifiesKeys
+      const merged = omitsValues
+        ? this.#merge(slice, rest, new PageBuilder({ ...rest, keysOnly: true }), true)
+        : this.#merge(slice, rest, page)
+      return this.#skip(scan, merged)
+    }
     page.onRecord = (key, value) => this.#ranges.collect(observation, key, value)
     for (const [key, value] of records) page.onRecord(key, value)
     return this.#mergeObserved(observation, rest, page)
   }
 
-  async #mergeUnobserved(
-    scan: DirectedScan,
-    slice: OverlaySlice,
-    options: ScanOptions,
-    page: PageBuilder,
-  ): Promise<ScanPage> {
-    const result = await this.#merge(slice, options, page)
+  async #skip(scan: DirectedScan, merged: Promise<ScanPage>): Promise<ScanPage> {
+    const result = await merged
     this.#ranges.skip(scan, result)
     return result
   }
@@ -225,7 +222,7 @@ export class ReadPath {
 
   /** It runs within a write, which must not see its errors. */
   async #extend(scan: DirectedScan): Promise<void> {
-    await this.#scanRecords({ ...scan, keysOnly: false, bytesMax: RANGE_BYTES_MAX }, true)
+    await this.#scanRecords({ ...scan, keysOnly: false, bytesMax: RANGE_BYTES_MAX }, 'extension')
   }
 
   #capture(options: ScanOptions): OverlaySlice {

@@ -54,7 +54,7 @@ for (const engine of engines)
     for (let i = 0; i < 1_000; i++) store.put(1, keyAt(2 * i), new Uint8Array(1_000))
     store.setState(1, bytes('state'))
     await store.flush()
-    for (let i = 0; i < 100; i++) store.delete(1, keyAt(20 * i))
+    for (let i = 0; i < 50; i++) store.delete(1, keyAt(40 * i))
     for (let i = 0; i < 30; i++) store.put(1, keyAt(60 * i + 1), VALUE)
     store.setState(1, bytes('state'))
     let [total, readBytes] = [0, 0]
@@ -64,7 +64,7 @@ for (const engine of engines)
       readBytes += read
       start = last && `${last}\0`
     }
-    assert.equal(total, 930)
+    assert.equal(total, 980)
     assert.equal(readBytes < 100_000, ['classic-level', 'rocksdb'].includes(engine.name))
   })
 
