@@ -79,19 +79,18 @@ export class DefaultedJob<Value> {
   async restore(decode: () => Value | Promise<Value>): Promise<Value> {
     const { inputs, patches } = this.#kept
     const input = inputs.length === 0 ? null : treeOf(this.#parse())
-    let plain: { readonly value: Value } | undefined
-    const validatePlain = async () => (plain ??= { value: await decode() })
     const accept = async (groups: readonly Group[]): Promise<Valid<Value>> => {
       const accepted = await this.#validate(groups)
       const objects = groups.filter((group) => group.some((part) => addsObject(input, part)))
       if (accepted === undefined) return undefined
-      if (objects.length > 0 && !onlyFillsIn(objects, accepted.value, (await validatePlain()).value)) return undefined
+      const plain = objects.length > 0 ? await this.#validate([]) : undefined
+      if (plain !== undefined && !onlyFillsIn(objects, accepted.value, plain.value)) return undefined
       this.#inputs = groups
       return accepted
     }
     let result = inputs.length === 0 ? undefined : await accept(inputs)
     if (result === undefined) {
-      result = await validatePlain()
+      result = { value: await decode() }
       for (const group of inputs) result = (await accept([...this.#inputs, group])) ?? result
     }
     const { value, patched } = withPatches(result.value, patches)
@@ -139,21 +138,27 @@ export class DefaultedJob<Value> {
         .flatMap(leavesOf)
         .map(([, leaf]) => leaf),
     )
-    const readings = clockReadings(added.size === 0 ? input : treeOf(this.#parse()), output).difference(added)
+    const { likely, possible } = clockReadings(added.size === 0 ? input : treeOf(this.#parse()), output)
     const patched = new PathSet(this.#patched)
-    const leaves = readings.size === 0 ? [] : leavesOf([[], output])
-    const times = leaves.filter(([path, leaf]) => readings.has(leaf) && !patched.covers(path))
-    return varying.size + times.length === 0 ? undefined : { input, varying: [...varying.values()], times }
+    const leaves = likely.size + possible.size === 0 ? [] : leavesOf([[], output])
+    const among = (readings: ReadonlySet<Tree>) =>
+      leaves.filter(([path, leaf]) => readings.has(leaf) && !added.has(leaf) && !patched.covers(path))
+    const [times, doubtful] = [among(likely), among(possible)]
+    const isEmpty = varying.size + times.length + doubtful.length === 0
+    return isEmpty ? undefined : { input, varying: [...varying.values()], times, doubtful }
   }
 
   /** Returns the added fields with which the schema reproduces `output`, or at least those fields. */
-  async #inputsFor(output: Tree, { input, varying, times }: Generated): Promise<Group[]> {
+  async #inputsFor(output: Tree, { input, varying, times: likely, doubtful }: Generated): Promise<Group[]> {
+    const added = addedFields(input, output)
+    const absent = new PathSet(
+      added.filter(({ inInput }) => partOf(input, inInput) == null).map((each) => each.inOutput),
+    )
+    const times = [...likely, ...doubtful.filter(([path]) => absent.covers(path))]
     const generated = new PathSet([...varying, ...times].map(([path]) => path))
     const varied = new PathSet(varying.map(([path]) => path))
     const timed = new PathSet(times.map(([path]) => path).filter((path) => !varied.covers(path)))
-    const candidates = addedFields(input, output).filter(
-      ({ inOutput, inInput }) => inInput.length > 0 && generated.overlaps(inOutput),
-    )
+    const candidates = added.filter(({ inOutput, inInput }) => inInput.length > 0 && generated.overlaps(inOutput))
     const isObject = ({ tree }: AddedField) => isBranch(tree) && !isList(tree)
     const toTry = async (fields: readonly AddedField[]): Promise<AddedField[][]> => {
       const groups: AddedField[][] = []
@@ -224,6 +229,8 @@ interface Generated {
   readonly input: Tree
   readonly varying: readonly Part[]
   readonly times: readonly Part[]
+  /** These count as times only if the job lacks their fields, and the schema takes them as inputs. */
+  readonly doubtful: readonly Part[]
 }
 
 /** The outermost patches come first. */
@@ -241,18 +248,32 @@ function patchesFor(output: Tree, { varying, times }: Generated): Patch[] {
 }
 
 function addsObject(input: Tree, [path, tree]: Part): boolean {
-  return (isBranch(tree) && !isList(tree)) || !isBranch(path.slice(0, -1).reduce<Tree | undefined>(childOf, input))
+  return (isBranch(tree) && !isList(tree)) || !isBranch(partOf(input, path.slice(0, -1)))
+}
+
+function partOf(tree: Tree, path: Path): Tree | undefined {
+  return path.reduce<Tree | undefined>(childOf, tree)
 }
 
 /**
  * Another version of the schema may have no such objects by default, or other ones. This one takes them only if it returns
- * their values, and as many fields of each type as without them.
+ * their values, and has such fields without them: by their names or, since names can be generated too, by their types.
  */
 function onlyFillsIn(groups: readonly Group[], output: unknown, plain: unknown): boolean {
-  const valuesOf = (part: Part): Tree[] => leavesOf(part).map(([, leaf]) => leaf)
-  const [returned, others] = [valuesOf([[], treeOf(output)]), valuesOf([[], treeOf(plain)])]
-  const typesOf = (values: readonly Tree[]) => values.map(typeOf).sort().join()
-  return typesOf(returned) === typesOf(others) && new Set(groups.flat().flatMap(valuesOf)).isSubsetOf(new Set(returned))
+  const [added, returned, others] = [
+    groups.flat().flatMap(leavesOf),
+    leavesOf([[], treeOf(output)]),
+    leavesOf([[], treeOf(plain)]),
+  ]
+  const valuesOf = (leaves: readonly Part[]) => new Set(leaves.map(([, leaf]) => leaf))
+  const namesOf = (leaves: readonly Part[]) => new Set(leaves.map(([path]) => path.at(-1)))
+  const typesOf = (leaves: readonly Part[]) =>
+    leaves
+      .map(([, leaf]) => typeOf(leaf))
+      .sort()
+      .join()
+  const hasSuchFields = namesOf(added).isSubsetOf(namesOf(others)) || typesOf(returned) === typesOf(others)
+  return hasSuchFields && valuesOf(added).isSubsetOf(valuesOf(returned))
 }
 
 /** Whether the schema has only removed fields. */

@@ -9,6 +9,7 @@
  * Where two entries have the same path, the earlier one applies.
  */
 import { fnv1a } from '../../base/index.ts'
+import { withReplaced } from './copy-on-write.ts'
 import {
   childOf,
   fieldsOf,
@@ -66,10 +67,7 @@ export function withInputs(input: unknown, groups: readonly Group[]): unknown {
   return groups.flat().reduceRight((root, [path, tree]) => put(root, path, tree), input)
 }
 
-/**
- * Applies each patch whose fingerprint matches, and returns the paths that they cover. It copies the objects on the way,
- * because the application may share them. A part that cannot be read back stays as it is.
- */
+/** Applies each patch whose fingerprint matches, and returns the paths that they cover. An inexact part stays as it is. */
 export function withPatches<Value>(output: Value, patches: readonly Patch[]): { value: Value; patched: Path[] } {
   if (patches.length === 0) return { value: output, patched: [] }
   const tree = treeOf(output)
@@ -78,21 +76,11 @@ export function withPatches<Value>(output: Value, patches: readonly Patch[]): { 
     const isMatch = scope !== undefined && fingerprintOf(scope, patch.parts) === patch.fingerprint
     return isMatch ? patch.parts.map(([path, each]): Part => [[...patch.at, ...path], each]) : []
   })
-  const copies = new Set<unknown>()
-  const put = (parent: unknown, [name, ...rest]: Path, part: Tree): unknown => {
-    if (name === undefined) return fromTree(part)
-    if (!isPlain(parent) || ownField(parent, name) === undefined) return parent
-    const copy = copies.has(parent)
-      ? parent
-      : Array.isArray(parent)
-        ? [...parent]
-        : Object.setPrototypeOf({ ...parent }, Object.getPrototypeOf(parent))
-    copies.add(copy)
-    Reflect.set(copy, name, put(ownField(parent, name), rest, part))
-    return copy
-  }
-  const exact = parts.filter(([, part]) => isExact(part))
-  const value = exact.reduceRight((root, [path, part]) => put(root, path, part), output as unknown) as Value
+  const changes = parts.filter(([path, part]) => isExact(part) && part !== plainPartOf(tree, path))
+  const value = withReplaced(
+    output,
+    changes.toReversed().map(([path, part]) => [path, fromTree(part)]),
+  ) as Value
   return { value, patched: parts.map(([path]) => path) }
 }
 

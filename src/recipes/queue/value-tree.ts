@@ -8,7 +8,7 @@
  * | `\0Text TEXT` | An object whose `toJSON` returns that text, such as a `URL`. It is read back as the text |
  * | `\0Other TEXT` | Anything else, which cannot be read back |
  *
- * Any other instance of a class is a record with the field `\0`. It has the instance's own fields, those that its `toJSON`
+ * Any other instance of a class is a record with the field `\0`. It has the instance's own fields and those that its `toJSON`
  * returns, or the values of a map or set.
  */
 import { isDate } from '../../base/index.ts'
@@ -19,42 +19,39 @@ export type Branch = readonly Tree[] | { readonly [name: string]: Tree }
 export type Part = readonly [path: Path, tree: Tree]
 
 export const DEPTH_MAX = 64
-const REVISITS_MAX = 10_000
 const TAG = '\0'
 const TAGGED = /^\0(\w+) (.*)$/s
 const OTHER = `${TAG}Other `
 
-/** Runs no getter. A cycle is cut, and so are shared objects beyond a limit, so that a graph costs little more than its size. */
+/** Runs no getter. An object that contains objects is pictured only once, so a graph costs no more than its size. */
 export function treeOf(root: unknown): Tree {
-  const ancestors: object[] = []
   const seen = new Set<object>()
-  let revisits = 0
-  const visit = (value: unknown): Tree => {
+  const visit = (value: unknown, depth: number): Tree => {
     if (typeof value === 'string') return value.startsWith(TAG) ? `${TAG}String ${value}` : value
     if (value === null || typeof value === 'boolean' || Number.isFinite(value)) return value as Tree
     if (typeof value === 'bigint') return `${TAG}BigInt ${value}`
     if (typeof value !== 'object') return OTHER + typeof value
     if (isDate(value)) return `${TAG}Date ${value.getTime()}`
-    if (ancestors.length >= DEPTH_MAX || ArrayBuffer.isView(value)) return OTHER
-    if (seen.has(value) && (ancestors.includes(value) || ++revisits > REVISITS_MAX)) return OTHER
+    if (depth >= DEPTH_MAX || seen.has(value) || ArrayBuffer.isView(value)) return OTHER
     const source = isPlain(value) ? value : contentOf(value)
     if (typeof source === 'string') return `${TAG}Text ${source}`
     seen.add(value)
-    ancestors.push(value)
-    const branch = Array.isArray(value) ? Array.from(value, visit) : recordOf(source, !isPlain(value))
-    ancestors.pop()
+    const branch = Array.isArray(value)
+      ? Array.from(value, (each) => visit(each, depth + 1))
+      : recordOf(source, !isPlain(value), depth + 1)
+    if (!Object.values(branch).some(isBranch)) seen.delete(value)
     return branch
   }
-  const recordOf = (source: object, isMarked: boolean): Branch => {
+  const recordOf = (source: object, isMarked: boolean, depth: number): Branch => {
     const fields: Record<string, Tree> = Object.create(null)
     if (isMarked) fields[TAG] = OTHER
     for (const name of Object.keys(source)) {
       const field = ownField(source, name)
-      if (field !== undefined) fields[name] = visit(field)
+      if (field !== undefined) fields[name] = visit(field, depth)
     }
     return fields
   }
-  return visit(root)
+  return visit(root, 0)
 }
 
 function contentOf(instance: { toJSON?: () => unknown }): object | string {
@@ -63,7 +60,8 @@ function contentOf(instance: { toJSON?: () => unknown }): object | string {
   if (instance instanceof Map || instance instanceof Set) return [...instance.values()]
   try {
     const json = instance.toJSON?.()
-    return typeof json === 'string' || isPlain(json) ? json : instance
+    if (!isPlain(json)) return typeof json === 'string' ? json : instance
+    return { ...json, ...Object.fromEntries(Object.keys(instance).map((name) => [name, ownField(instance, name)])) }
   } catch {
     // The job is valid even if its value cannot be serialised.
     return instance

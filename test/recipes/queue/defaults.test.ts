@@ -135,6 +135,13 @@ const LINKS = TWO.map((row) => ({ ...row, url: `https://example.com/${row.n}` })
 const renamed = <Row extends { key: unknown }>({ key: id, ...others }: Row) => ({ ...others, id })
 const seconds = z.number().default(() => Math.floor(Date.now() / 1_000))
 
+const withPath = () => ({
+  id: randomUUID(),
+  get path(): string {
+    return `/${this.id}`
+  },
+})
+
 class Order {
   readonly key: string
   constructor(fields: { key: string }) {
@@ -226,6 +233,33 @@ for (const [name, schema, job] of [
     'a map by names',
     z.record(z.string(), z.object({ key })).transform((all) => new Map(Object.entries(all))),
     { a: {} },
+  ],
+  [
+    'an instance whose JSON omits them',
+    z.object({ key }).transform((fields) => Object.assign(Object.create({ toJSON: () => ({}) }), fields)),
+    {},
+  ],
+  ['an object with a getter', z.object({}).transform(withPath), {}],
+  [
+    'a graph of steps',
+    z.array(z.object({})).transform((all) => {
+      const steps: object[] = []
+      for (const _ of all) steps.push({ id: randomUUID(), after: steps.slice(-2) })
+      return steps
+    }),
+    Array(20).fill({}),
+  ],
+  [
+    'a time that equals one which the schema removes',
+    z.object({ at: seconds }),
+    { sent: () => Math.floor(Date.now() / 1_000) },
+  ],
+  [
+    'an object that decides the type of another field',
+    z
+      .object({ meta: z.object({ key, share: z.number().default(Math.random) }).prefault({}) })
+      .transform((job) => ({ ...job, trace: job.meta.share < 0.5 ? job.meta.key : null })),
+    {},
   ],
   ['a map', keyed.transform((all) => new Map(all.map((row) => [row.key, row]))), TWO],
   ['an array that is sorted asynchronously', rowsOf(keyed.transform(async (all) => byKey(all))), { rows: TWO }],
@@ -337,6 +371,22 @@ test('a later version of the schema gets the types and fields of its own default
     assert.deepEqual([typeof changed.key, await takeMeta(numbered)], ['number', changed])
   }))
 
+test('a kept object survives a later schema that gives it a constant, or requires it', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const raw = new Queue(db, 'q')
+    await raw.push('{}')
+    const takeMeta = async (schema: z.ZodType): Promise<unknown> => {
+      const job = await take(raw.json(z.object({ meta: schema })))
+      await job.giveBack()
+      return job.value.meta
+    }
+    const generate = () => ({ id: randomUUID() })
+    const first = await takeMeta(z.object({ id: z.string() }).default(generate))
+    const extended = z.object({ id: z.string(), n: z.number().default(1) })
+    assert.deepEqual(await takeMeta(extended.default(generate as never)), { ...Object(first), n: 1 })
+    assert.deepEqual(await takeMeta(z.object({ id: z.string() })), first)
+  }))
+
 test('a redelivery stores nothing more', () =>
   TestCluster.with(CLUSTER, async ({ client: db }) => {
     const schema = z.object({ key, meta: meta({ at: z.number().default(Date.now) }) })
@@ -430,12 +480,23 @@ test('a kept field does not change an object that the application shares', () =>
     )
   }))
 
+test('a random choice among shared objects is kept, and changes none of them', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const create = () => Array.from({ length: 7 }, (_, n) => ({ n, limits: { n } }))
+    const variants = create()
+    let next = 0
+    const queue = new Queue(db, 'q').json(z.object({}).transform(() => ({ variant: variants[next++ % 7] })))
+    await queue.push({})
+    const values = await valuesOfOneJob(queue)
+    assert.deepEqual([values, variants], [Array(5).fill(values[0]), create()])
+  }))
+
 test('a corrected schema computes its numbers again', () =>
   TestCluster.with(CLUSTER, async ({ client: db }) => {
     const raw = new Queue(db, 'q')
     await raw.push('{"phone":"5551234567"}')
     for (const n of [1, 2]) {
-      const computed = { third: (10 * n) / 3, bytes: n * 1e9, cents: n * 2_021 }
+      const computed = { third: (10 * n) / 3, bytes: n * 1e9, cents: n * new Date().getFullYear() }
       const schema = z.object({ phone: z.string() }).transform(({ phone }) => ({ phone: `+${n}${phone}`, ...computed }))
       const job = await take(raw.json(schema))
       assert.deepEqual(job.value, { phone: `+${n}5551234567`, ...computed })
@@ -465,4 +526,22 @@ test('a time that cannot be stored leaves the renamed keys of its rows', () =>
     const values = await valuesOfOneJob(raw.json(z.array(z.object({ key, at }).transform(renamed))))
     const ids = (values as { id: string }[][]).map((rows) => rows.map(({ id }) => id))
     assert.deepEqual(ids, Array(5).fill(ids[0]))
+  }))
+
+test('a retry receives the shared objects and the references that the first attempt did', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const plan = { since: new Date(0) }
+    const schema = z.object({}).transform(() => {
+      const order = { id: randomUUID(), plan, lines: [] as { order: object }[] }
+      order.lines.push({ order })
+      return order
+    })
+    const queue = new Queue(db, 'q').json(schema)
+    await queue.push({})
+    const first = await take(queue)
+    await first.giveBack()
+    const { value } = await take(queue)
+    assert.equal(value.id, first.value.id)
+    assert.equal(value.plan, plan)
+    assert.equal(value.lines[0]?.order, value)
   }))
