@@ -79,8 +79,6 @@ export interface KvStore {
   getMany(keys: readonly EngineKey[]): Promise<(Uint8Array | undefined)[]>
   /** A blocking read, for startup and tests only. Undefined if unsupported. */
   readonly getSync: ((key: EngineKey) => Uint8Array | undefined) | undefined
-  /** Whether a scan detects a corrupt key by itself, without the checksum in its value. */
-  readonly verifiesKeys: boolean
   /** Iterates over a snapshot taken by this call. An iterator retains files, so long reads use `readPages`. */
   iterate(range: EngineRange, options: IterateOptions): EngineIterator
   /**

@@ -51,10 +51,7 @@ export class PageCounts {
   }
 
   /** Counts one page with `scan`, which must capture the data before it returns. */
-  async count(
-    options: ScanOptions & Bounds,
-    scan: (options: ScanOptions & Bounds) => Promise<ScanPage>,
-  ): Promise<RecordCount> {
+  async count(options: ScanOptions & Bounds, scan: (options: ScanOptions) => Promise<ScanPage>): Promise<RecordCount> {
     const { start } = options
     const following = this.#pages[lastStartingBy(this.#pages, start) + 1]
     const stops = following !== undefined && following.end <= options.end && following.start.endsWith('\0')

@@ -144,7 +144,7 @@ export class ReadPath {
   /** Reads the cached ranges, captures the overlay and opens the iterator synchronously, for a consistent view. */
   scan(options: ScanOptions): Promise<ScanPage> {
     const { start, end = USER_KEYS_END } = options
-    if (start < end && end <= USER_KEYS_END) return this.#scanRecords({ ...options, end }, 'scan')
+    if (start < end && end <= USER_KEYS_END) return this.#scanRecords({ ...options, end }, false)
     return this.#merge(this.#capture(options), options, new PageBuilder(options))
   }
 
@@ -163,23 +163,21 @@ export class ReadPath {
   }
 
   count(options: ScanOptions): Promise<RecordCount> {
-    return this.#counts.count({ ...options, end: options.end ?? USER_KEYS_END }, (page) =>
-      page.start < page.end && page.end <= USER_KEYS_END ? this.#scanRecords(page, 'count') : this.scan(page),
-    )
+    return this.#counts.count({ ...options, end: options.end ?? USER_KEYS_END }, (page) => this.scan(page))
   }
 
   peekCount({ start, end = USER_KEYS_END }: KeyRange): RecordCount | undefined {
     return this.#counts.peek({ start, end })
   }
 
-  #scanRecords(options: ScanOptions & DirectedScan, purpose: 'scan' | 'extension' | 'count'): Promise<ScanPage> {
+  #scanRecords(options: ScanOptions & DirectedScan, isExtension: boolean): Promise<ScanPage> {
     const { start, end, reverse, itemsMax } = options
     const page = new PageBuilder(options)
     const scan = { start, end, reverse, itemsMax }
     // The limit of a page of keys or truncated values says little about the records that it needs.
     const isWhole = !options.keysOnly && options.headBytes === undefined
     const bytesMax = isWhole ? options.bytesMax : Math.max(options.bytesMax, RANGE_BYTES_MAX)
-    const cached = this.#ranges.read(scan, bytesMax, purpose === 'count' ? 'scan' : purpose)
+    const cached = this.#ranges.read(scan, bytesMax, isExtension ? 'extension' : 'scan')
     const records = cached?.records ?? []
     let rest = options
     if (cached !== undefined) {
@@ -189,21 +187,19 @@ export class ReadPath {
     }
     const slice = this.#capture(rest)
     const observation = this.#ranges.observe(scan, cached?.followed, slice)
-    if (observation === undefined) {
-      // A count needs values only to cache them, or for their checksums.
-      const omitsValues = purpose === 'count' && cached === undefined && this.#kv.verifiesKeys
-      const merged = omitsValues
-        ? this.#merge(slice, rest, new PageBuilder({ ...rest, keysOnly: true }), true)
-        : this.#merge(slice, rest, page)
-      return this.#skip(scan, merged)
-    }
+    if (observation === undefined) return this.#mergeUnobserved(scan, slice, rest, page)
     page.onRecord = (key, value) => this.#ranges.collect(observation, key, value)
     for (const [key, value] of records) page.onRecord(key, value)
     return this.#mergeObserved(observation, rest, page)
   }
 
-  async #skip(scan: DirectedScan, merged: Promise<ScanPage>): Promise<ScanPage> {
-    const result = await merged
+  async #mergeUnobserved(
+    scan: DirectedScan,
+    slice: OverlaySlice,
+    options: ScanOptions,
+    page: PageBuilder,
+  ): Promise<ScanPage> {
+    const result = await this.#merge(slice, options, page)
     this.#ranges.skip(scan, result)
     return result
   }
@@ -222,23 +218,17 @@ export class ReadPath {
 
   /** It runs within a write, which must not see its errors. */
   async #extend(scan: DirectedScan): Promise<void> {
-    await this.#scanRecords({ ...scan, keysOnly: false, bytesMax: RANGE_BYTES_MAX }, 'extension')
+    await this.#scanRecords({ ...scan, keysOnly: false, bytesMax: RANGE_BYTES_MAX }, true)
   }
 
   #capture(options: ScanOptions): OverlaySlice {
     return captureOverlay(this.#overlay.generations(options), options)
   }
 
-  /**
-   * By default, values are read even for a keys-only scan, because their checksums cover the keys. Expiry index entries are
-   * exempt: readers verify them against the record.
-   */
-  #merge(
-    slice: OverlaySlice,
-    options: ScanOptions,
-    page: PageBuilder,
-    keysOnly = options.keysOnly && options.start >= EXPIRY_INDEX.start,
-  ): Promise<ScanPage> {
+  #merge(slice: OverlaySlice, options: ScanOptions, page: PageBuilder): Promise<ScanPage> {
+    // Values are read even for a keys-only scan, because their checksums cover the keys. Expiry index entries are
+    // exempt: readers verify them against the record.
+    const keysOnly = options.keysOnly && options.start >= EXPIRY_INDEX.start
     const limit = engineEntriesMax(slice, options)
     const range = engineRange(options)
     return scanMerged(slice, options, (iterated) => this.#kv.iterate(range, { ...iterated, keysOnly, limit }), page)

@@ -25,7 +25,6 @@ export class ChecksummedKvStore implements KvStore {
   readonly #allowsUnchecksummed: boolean
   readonly #scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
   readonly getSync: KvStore['getSync']
-  readonly verifiesKeys: boolean
   /** Checked before each write and compaction, which could otherwise overwrite the files of the directory's next owner. */
   ownership: Ownership | undefined
 
@@ -33,7 +32,6 @@ export class ChecksummedKvStore implements KvStore {
   constructor(kv: KvStore, allowsUnchecksummed: boolean) {
     this.#kv = kv
     this.#allowsUnchecksummed = allowsUnchecksummed
-    this.verifiesKeys = kv.verifiesKeys
     const { getSync } = kv
     this.getSync = getSync && ((key) => this.#open(key, getSync(key)))
   }

@@ -236,9 +236,9 @@ export class PageBuilder {
 
   #kept(value: Uint8Array): Uint8Array {
     const bytes = keptBytes(value, this.#options)
-    if (bytes === 0) return EMPTY_BYTES
+    if (bytes === value.length) return value
     // Copy, because a view would retain the whole value.
-    return bytes === value.length ? value : new Uint8Array(value.subarray(0, bytes))
+    return bytes === 0 ? EMPTY_BYTES : new Uint8Array(value.subarray(0, bytes))
   }
 
   finish(): ScanPage {

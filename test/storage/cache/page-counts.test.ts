@@ -7,7 +7,7 @@ import type { DataStore, KeyRange } from '../../../src/storage/index.ts'
 import { bytes } from '../../support/bytes.ts'
 import { scaled } from '../../support/scale.ts'
 import { TEST_SEED } from '../../support/seed.ts'
-import { engines, openStore, runOf } from '../../support/storage/data-stores.ts'
+import { openStore, runOf } from '../../support/storage/data-stores.ts'
 
 const PAGE = { reverse: false, keysOnly: false, itemsMax: 50, bytesMax: 1 << 20 }
 const VALUE = bytes('value')
@@ -44,29 +44,6 @@ test('polling a queue reads only its two ends', async (t) => {
     }
   }
 })
-
-for (const engine of engines)
-  test(`a count on ${engine.name} merges unflushed changes, and reads values only where it must`, {
-    skip: engine.missing,
-  }, async (t) => {
-    const store = await openStore(engine.place())
-    t.after(() => store.close())
-    for (let i = 0; i < 1_000; i++) store.put(1, keyAt(2 * i), new Uint8Array(1_000))
-    store.setState(1, bytes('state'))
-    await store.flush()
-    for (let i = 0; i < 50; i++) store.delete(1, keyAt(40 * i))
-    for (let i = 0; i < 30; i++) store.put(1, keyAt(60 * i + 1), VALUE)
-    store.setState(1, bytes('state'))
-    let [total, readBytes] = [0, 0]
-    for (let start: string | undefined = 'k'; start !== undefined;) {
-      const { count, last, bytes: read } = await countPart(store, { start, end: 'l' })
-      total += count
-      readBytes += read
-      start = last && `${last}\0`
-    }
-    assert.equal(total, 980)
-    assert.equal(readBytes < 100_000, ['classic-level', 'rocksdb'].includes(engine.name))
-  })
 
 test(`counts agree with a model while writes race with them (TEST_SEED=${TEST_SEED})`, async (t) => {
   const random = new SeededRandom(TEST_SEED)

@@ -112,7 +112,6 @@ export class LevelKvStore implements KvStore {
   /** The compression of new tables from the next `reopen` on. */
   compression: Compression
   readonly tableBytes: number
-  readonly verifiesKeys: boolean
   readonly #handle: LevelHandle
   readonly #level: Level
   readonly #verifier: ReadVerifier | undefined
@@ -130,7 +129,6 @@ export class LevelKvStore implements KvStore {
     const { writeBufferBytes, isTemporary, compression = 'none' } = options
     this.compression = compression
     this.#verifier = verifier
-    this.verifiesKeys = verifier !== undefined
     this.#handle = handle
     this.#level = level
     this.tableBytes = options.tableBytes ?? tableBytesFor()

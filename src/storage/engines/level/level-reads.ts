@@ -128,8 +128,6 @@ export class LevelReads {
         lt: range.end,
         reverse: options.reverse,
         values: !options.keysOnly,
-        // The binding allocates a buffer even for an omitted value, but shares the empty string.
-        valueEncoding: options.keysOnly ? 'utf8' : 'buffer',
         highWaterMarkBytes: options.pageBytes,
         limit: limitOf(options),
         snapshot,
@@ -239,7 +237,6 @@ class LevelIterator implements EngineIterator {
     // Asking for more than the limit ends the iterator within this read, so `verify` needs no trip to the thread pool.
     const page = await this.#read(itemsMax < this.#remaining ? itemsMax : this.#remaining + 1)
     this.#remaining -= page.length
-    // LevelDB skips a key that corruption has put out of order, so the last key bounds the blocks that were read.
     this.#unchecked.push(this.#position.advance(page))
     if (page.length === 0) await this.#finish()
     else if (this.#checksEachPage) await this.#checkPages()

@@ -26,7 +26,6 @@ export class MemoryKvStore implements KvStore {
     this.#crashesSeen = disk.crashes
   }
 
-  readonly verifiesKeys = false
   readonly getSync = (key: EngineKey): Uint8Array | undefined => this.#table().get(key)
 
   async getMany(keys: readonly EngineKey[]): Promise<(Uint8Array | undefined)[]> {

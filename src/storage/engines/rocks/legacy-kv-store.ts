@@ -36,7 +36,6 @@ export async function openLegacyKvStore(factory: RocksFactory, directory: string
 class LegacyKvStore implements KvStore {
   readonly #database: RocksDatabase
   readonly getSync = undefined
-  readonly verifiesKeys = false
 
   constructor(database: RocksDatabase) {
     this.#database = database

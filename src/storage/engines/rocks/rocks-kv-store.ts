@@ -35,7 +35,6 @@ type Changes = Map<EngineKey, Uint8Array | undefined>
 
 export class RocksKvStore implements KvStore {
   readonly getSync = undefined
-  readonly verifiesKeys = true
   readonly #database: RocksSession
   readonly #wal: WalSyncer
   readonly #iterators = new Set<RocksIterator>()

@@ -7,7 +7,6 @@ import { type TestContext, test } from 'node:test'
 import { ClassicLevel } from 'classic-level'
 import { crc32c } from '../../../../src/storage/engines/level/crc32c.ts'
 import { EarlyChecks } from '../../../../src/storage/engines/level/early-checks.ts'
-import { LevelKvStore } from '../../../../src/storage/engines/level/index.ts'
 import { Manifest, nameOf } from '../../../../src/storage/engines/level/manifest.ts'
 import { ReadVerifier, TRUST_MS } from '../../../../src/storage/engines/level/read-verifier.ts'
 import { checkTable } from '../../../../src/storage/engines/level/table-check.ts'
@@ -112,29 +111,6 @@ test('a get passes the check of a long range, which still finds a defect in its 
   const scan = assert.rejects(verify([{ start: keyOf(0), end: '~' }]), { code: 'DAMAGED' })
   await Promise.all([scan.then(() => ended.push('scan')), verify([keyOf(200)]).then(() => ended.push('get'))])
   assert.deepEqual(ended, ['get', 'scan'])
-})
-
-test('a scan without values detects a key that corruption has lowered, at the end of its page', async (t) => {
-  const { directory, file } = await writeTable()
-  const content = await fs.readFile(file)
-  content.write(keyOf(91), content.indexOf(keyOf(100)))
-  await fs.writeFile(file, content)
-  const verifier = new ReadVerifier(directory, testClock)
-  const kv = await LevelKvStore.open({ directory, cacheBytes: 1 << 20, writeBufferBytes: 1 << 20 }, verifier)
-  t.after(() => kv.close())
-  const keysFrom = async (first: number): Promise<number> => {
-    const options = { reverse: false, keysOnly: true, pageBytes: 1 << 20, limit: 11 }
-    const iterator = kv.iterate({ start: keyOf(first), end: '~' }, options)
-    try {
-      const { length } = await iterator.next(11)
-      await iterator.verify()
-      return length
-    } finally {
-      await iterator.close()
-    }
-  }
-  assert.equal(await keysFrom(80), 11)
-  await assert.rejects(keysFrom(90), { code: 'DAMAGED' })
 })
 
 test('a check waits for a free file descriptor', async (t) => {
