@@ -138,27 +138,31 @@ export class DefaultedJob<Value> {
         .flatMap(leavesOf)
         .map(([, leaf]) => leaf),
     )
-    const { likely, possible } = clockReadings(added.size === 0 ? input : treeOf(this.#parse()), output)
+    const { likely, coincident, possible } = clockReadings(added.size === 0 ? input : treeOf(this.#parse()), output)
     const patched = new PathSet(this.#patched)
-    const leaves = likely.size + possible.size === 0 ? [] : leavesOf([[], output])
+    const leaves = likely.size + coincident.size + possible.size === 0 ? [] : leavesOf([[], output])
     const among = (readings: ReadonlySet<Tree>) =>
       leaves.filter(([path, leaf]) => readings.has(leaf) && !added.has(leaf) && !patched.covers(path))
-    const [times, doubtful] = [among(likely), among(possible)]
+    const fields = coincident.size + possible.size === 0 ? [] : addedFields(input, output)
+    const absent = new PathSet(
+      fields.filter((each) => partOf(input, each.inInput) == null).map((each) => each.inOutput),
+    )
+    const isAbsent = ([path]: Part) => absent.covers(path)
+    const times = [...among(likely), ...among(coincident).filter(isAbsent)]
+    const doubtful = among(possible).filter(isAbsent)
     const isEmpty = varying.size + times.length + doubtful.length === 0
     return isEmpty ? undefined : { input, varying: [...varying.values()], times, doubtful }
   }
 
   /** Returns the added fields with which the schema reproduces `output`, or at least those fields. */
   async #inputsFor(output: Tree, { input, varying, times: likely, doubtful }: Generated): Promise<Group[]> {
-    const added = addedFields(input, output)
-    const absent = new PathSet(
-      added.filter(({ inInput }) => partOf(input, inInput) == null).map((each) => each.inOutput),
-    )
-    const times = [...likely, ...doubtful.filter(([path]) => absent.covers(path))]
+    const times = [...likely, ...doubtful]
     const generated = new PathSet([...varying, ...times].map(([path]) => path))
     const varied = new PathSet(varying.map(([path]) => path))
     const timed = new PathSet(times.map(([path]) => path).filter((path) => !varied.covers(path)))
-    const candidates = added.filter(({ inOutput, inInput }) => inInput.length > 0 && generated.overlaps(inOutput))
+    const candidates = addedFields(input, output).filter(
+      ({ inOutput, inInput }) => inInput.length > 0 && generated.overlaps(inOutput),
+    )
     const isObject = ({ tree }: AddedField) => isBranch(tree) && !isList(tree)
     const toTry = async (fields: readonly AddedField[]): Promise<AddedField[][]> => {
       const groups: AddedField[][] = []
@@ -229,7 +233,7 @@ interface Generated {
   readonly input: Tree
   readonly varying: readonly Part[]
   readonly times: readonly Part[]
-  /** These count as times only if the job lacks their fields, and the schema takes them as inputs. */
+  /** These count as times only if the schema takes them as inputs. */
   readonly doubtful: readonly Part[]
 }
 

@@ -19,26 +19,34 @@ export type Branch = readonly Tree[] | { readonly [name: string]: Tree }
 export type Part = readonly [path: Path, tree: Tree]
 
 export const DEPTH_MAX = 64
+const REVISITS_MAX = 3
 const TAG = '\0'
 const TAGGED = /^\0(\w+) (.*)$/s
 const OTHER = `${TAG}Other `
 
-/** Runs no getter. An object that contains objects is pictured only once, so a graph costs no more than its size. */
+/**
+ * Runs no getter. So that a graph costs little more than its size, an object that contains objects is pictured again only a
+ * few times, or nearer to the root.
+ */
 export function treeOf(root: unknown): Tree {
-  const seen = new Set<object>()
+  const seen = new Map<object, { depth: number; revisits: number; isOpen: boolean }>()
   const visit = (value: unknown, depth: number): Tree => {
     if (typeof value === 'string') return value.startsWith(TAG) ? `${TAG}String ${value}` : value
     if (value === null || typeof value === 'boolean' || Number.isFinite(value)) return value as Tree
     if (typeof value === 'bigint') return `${TAG}BigInt ${value}`
     if (typeof value !== 'object') return OTHER + typeof value
     if (isDate(value)) return `${TAG}Date ${value.getTime()}`
-    if (depth >= DEPTH_MAX || seen.has(value) || ArrayBuffer.isView(value)) return OTHER
+    if (depth >= DEPTH_MAX || ArrayBuffer.isView(value)) return OTHER
+    const visits = seen.getOrInsert(value, { depth: DEPTH_MAX, revisits: 0, isOpen: false })
+    if (visits.isOpen || (depth >= visits.depth && ++visits.revisits > REVISITS_MAX)) return OTHER
     const source = isPlain(value) ? value : contentOf(value)
     if (typeof source === 'string') return `${TAG}Text ${source}`
-    seen.add(value)
+    visits.depth = Math.min(depth, visits.depth)
+    visits.isOpen = true
     const branch = Array.isArray(value)
       ? Array.from(value, (each) => visit(each, depth + 1))
       : recordOf(source, !isPlain(value), depth + 1)
+    visits.isOpen = false
     if (!Object.values(branch).some(isBranch)) seen.delete(value)
     return branch
   }

@@ -261,6 +261,19 @@ for (const [name, schema, job] of [
       .transform((job) => ({ ...job, trace: job.meta.share < 0.5 ? job.meta.key : null })),
     {},
   ],
+  [
+    'a renamed time that equals one which the schema removes',
+    z.object({ key: seconds }).transform(renamed),
+    { sent: () => Date.now() },
+  ],
+  [
+    'rows that also form a map',
+    rowsOf(z.array(z.object({ key, tags: z.array(key).default([]) }))).transform(({ rows }) => ({
+      byKey: new Map((rows as { key: string }[]).map((row) => [row.key, row])),
+      rows,
+    })),
+    { rows: [{}] },
+  ],
   ['a map', keyed.transform((all) => new Map(all.map((row) => [row.key, row]))), TWO],
   ['an array that is sorted asynchronously', rowsOf(keyed.transform(async (all) => byKey(all))), { rows: TWO }],
   ['a filtered array with times', rowsOf(timed.transform((all) => all.slice(1))), { rows: TWO }],
