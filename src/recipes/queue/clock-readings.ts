@@ -51,6 +51,10 @@ export function clockReadings(input: Tree, output: Tree): ClockReadings {
   return readings
 }
 
+export function isTime(tree: Tree | undefined): boolean {
+  return tree !== undefined && !isBranch(tree) && timeOf(tree, new Date()) !== undefined
+}
+
 /** Returns the Unix time in milliseconds, or the digits that look like another kind of time. */
 function timeOf(leaf: Tree, now: Date): number | string | undefined {
   if (typeOf(leaf) === 'Date') return Number(fromTree(leaf))
@@ -59,7 +63,9 @@ function timeOf(leaf: Tree, now: Date): number | string | undefined {
   const [, digits, ms = 0] = UNIX_TIME.exec(text) ?? []
   const seconds = Number(digits)
   if (Math.abs(seconds - now.getTime() / 1_000) < NEAR_SECONDS && seconds % ROUND_SECONDS !== 0)
-    return 1_000 * seconds + Number(ms)
+    return typeof leaf === 'number' && leaf < seconds + 1 && leaf > 0
+      ? Math.trunc(1_000 * leaf)
+      : 1_000 * seconds + Number(ms)
   if (typeof leaf === 'number' && !text.startsWith(String(now.getFullYear()))) return undefined
   return Date.parse(DATE_TIME.exec(text)?.[0] ?? '') || OTHER_TIME.exec(text)?.[0]
 }

@@ -274,6 +274,11 @@ for (const [name, schema, job] of [
     })),
     { rows: [{}] },
   ],
+  [
+    'a time that replaces a zero and equals a given one',
+    z.object({ sent: z.number(), at: z.number().transform((at) => at || Math.floor(Date.now() / 1_000)) }),
+    { sent: () => Math.floor(Date.now() / 1_000), at: 0 },
+  ],
   ['a map', keyed.transform((all) => new Map(all.map((row) => [row.key, row]))), TWO],
   ['an array that is sorted asynchronously', rowsOf(keyed.transform(async (all) => byKey(all))), { rows: TWO }],
   ['a filtered array with times', rowsOf(timed.transform((all) => all.slice(1))), { rows: TWO }],
@@ -502,6 +507,15 @@ test('a random choice among shared objects is kept, and changes none of them', (
     await queue.push({})
     const values = await valuesOfOneJob(queue)
     assert.deepEqual([values, variants], [Array(5).fill(values[0]), create()])
+  }))
+
+test('a given time with a fraction costs no request when it is converted and renamed', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    await new Queue(db, 'q').push(JSON.stringify({ t: Math.floor(Date.now() / 1_000) + 0.25 }))
+    const counted = countRequests(db)
+    const schema = z.object({ t: z.number() }).transform(({ t }) => ({ at: new Date(1_000 * t) }))
+    await take(new Queue(counted.client, 'q').json(schema))
+    assert.equal(counted.requests, 1)
   }))
 
 test('a corrected schema computes its numbers again', () =>
