@@ -51,8 +51,9 @@ export function clockReadings(input: Tree, output: Tree): ClockReadings {
   return readings
 }
 
-export function isTime(tree: Tree | undefined): boolean {
-  return tree !== undefined && !isBranch(tree) && timeOf(tree, new Date()) !== undefined
+export function isSameSecond(one: Tree | undefined, other: Tree): boolean {
+  const [first, second] = [one ?? null, other].map((tree) => (isBranch(tree) ? undefined : timeOf(tree, new Date())))
+  return Math.floor(Number(first) / 1_000) === Math.floor(Number(second) / 1_000)
 }
 
 /** Returns the Unix time in milliseconds, or the digits that look like another kind of time. */

@@ -19,7 +19,7 @@
 import { isPromise, LIMITS, present } from '../../base/index.ts'
 import type { Schema } from '../../client/index.ts'
 import { type AddedField, addedFields } from './added-fields.ts'
-import { clockReadings, isTime } from './clock-readings.ts'
+import { clockReadings, isSameSecond } from './clock-readings.ts'
 import {
   type Group,
   type KeptDefaults,
@@ -144,13 +144,13 @@ export class DefaultedJob<Value> {
     const among = (readings: ReadonlySet<Tree>) =>
       leaves.filter(([path, leaf]) => readings.has(leaf) && !added.has(leaf) && !patched.covers(path))
     const fields = coincident.size + possible.size === 0 ? [] : addedFields(input, output)
-    const whereGiven = (test: (given: Tree | undefined) => boolean, parts: readonly Part[]): Part[] => {
+    const whereGiven = (test: (given: Tree | undefined, tree: Tree) => boolean, parts: readonly Part[]): Part[] => {
       const paths = new PathSet(
-        fields.filter(({ inInput }) => test(partOf(input, inInput))).map((each) => each.inOutput),
+        fields.filter(({ inInput, tree }) => test(partOf(input, inInput), tree)).map((each) => each.inOutput),
       )
       return parts.filter(([path]) => paths.covers(path))
     }
-    const times = [...among(likely), ...whereGiven((given) => !isTime(given), among(coincident))]
+    const times = [...among(likely), ...whereGiven((given, tree) => !isSameSecond(given, tree), among(coincident))]
     const doubtful = whereGiven((given) => given == null, among(possible))
     const isEmpty = varying.size + times.length + doubtful.length === 0
     return isEmpty ? undefined : { input, varying: [...varying.values()], times, doubtful }

@@ -279,6 +279,11 @@ for (const [name, schema, job] of [
     z.object({ sent: z.number(), at: z.number().transform((at) => at || Math.floor(Date.now() / 1_000)) }),
     { sent: () => Math.floor(Date.now() / 1_000), at: 0 },
   ],
+  [
+    'a time that replaces an older one and equals a given one',
+    z.object({ sent: z.number(), at: z.number().transform(() => Math.floor(Date.now() / 1_000)) }),
+    { sent: () => Math.floor(Date.now() / 1_000), at: () => Math.floor(Date.now() / 1_000) - 999 },
+  ],
   ['a map', keyed.transform((all) => new Map(all.map((row) => [row.key, row]))), TWO],
   ['an array that is sorted asynchronously', rowsOf(keyed.transform(async (all) => byKey(all))), { rows: TWO }],
   ['a filtered array with times', rowsOf(timed.transform((all) => all.slice(1))), { rows: TWO }],
