@@ -289,13 +289,14 @@ function isWithin(output: unknown, input: unknown, depth = 0): boolean {
   return Object.keys(output).every((name) => isWithin(ownField(output, name), Reflect.get(input, name), depth + 1))
 }
 
-/** The same field of all rows forms one group. If objects have ids for names, only the last name counts. */
+/** The same field of all rows forms one group. If objects have ids for names, only the last name counts. The excess forms one more. */
 function grouped(fields: readonly AddedField[]): AddedField[][] {
   const shapeOf = ({ inInput }: AddedField) => JSON.stringify(inInput.map((name) => (/^\d+$/.test(name) ? '' : name)))
   let groups = Map.groupBy(fields, shapeOf)
   if (groups.size > GROUPS_MAX) groups = Map.groupBy(fields, ({ inInput }) => `${inInput.length} ${inInput.at(-1)}`)
   const depthOf = (group: readonly AddedField[]) => group[0]?.inInput.length ?? 0
-  return [...groups.values()].sort((one, other) => depthOf(one) - depthOf(other)).slice(0, GROUPS_MAX)
+  const sorted = [...groups.values()].sort((one, other) => depthOf(one) - depthOf(other))
+  return sorted.length > GROUPS_MAX ? [...sorted.slice(0, GROUPS_MAX), sorted.slice(GROUPS_MAX).flat()] : sorted
 }
 
 function asInputs(group: readonly AddedField[]): Group {

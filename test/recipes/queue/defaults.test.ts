@@ -284,6 +284,13 @@ for (const [name, schema, job] of [
     z.object({ sent: z.number(), at: z.number().transform(() => Math.floor(Date.now() / 1_000)) }),
     { sent: () => Math.floor(Date.now() / 1_000), at: () => Math.floor(Date.now() / 1_000) - 999 },
   ],
+  [
+    'an instance with many of them',
+    z
+      .object(Object.fromEntries(Array.from({ length: 40 }, (_, n) => [`key${n}`, key])))
+      .transform((fields) => Object.assign(Object.create({}), fields)),
+    {},
+  ],
   ['a map', keyed.transform((all) => new Map(all.map((row) => [row.key, row]))), TWO],
   ['an array that is sorted asynchronously', rowsOf(keyed.transform(async (all) => byKey(all))), { rows: TWO }],
   ['a filtered array with times', rowsOf(timed.transform((all) => all.slice(1))), { rows: TWO }],
