@@ -51,7 +51,9 @@ import {
 const REPEATS_MAX = 12
 const REPEATED_BYTES_MAX = 16 * 1024
 /** Each group of inputs can cost a few validations. */
-const GROUPS_MAX = 16
+const GROUPS_MAX = 128
+/** More paths than these probably contain ids. */
+const SHAPES_MAX = 32
 /** The rows of a large job leave room for patches. */
 const INPUTS_CHARS_MAX = LIMITS.jobDefaultsCharsMax * (7 / 8)
 
@@ -289,14 +291,13 @@ function isWithin(output: unknown, input: unknown, depth = 0): boolean {
   return Object.keys(output).every((name) => isWithin(ownField(output, name), Reflect.get(input, name), depth + 1))
 }
 
-/** The same field of all rows forms one group. If objects have ids for names, only the last name counts. The excess forms one more. */
+/** The same field of all rows forms one group. If objects have ids for names, only the last name counts. */
 function grouped(fields: readonly AddedField[]): AddedField[][] {
   const shapeOf = ({ inInput }: AddedField) => JSON.stringify(inInput.map((name) => (/^\d+$/.test(name) ? '' : name)))
   let groups = Map.groupBy(fields, shapeOf)
-  if (groups.size > GROUPS_MAX) groups = Map.groupBy(fields, ({ inInput }) => `${inInput.length} ${inInput.at(-1)}`)
+  if (groups.size > SHAPES_MAX) groups = Map.groupBy(fields, ({ inInput }) => `${inInput.length} ${inInput.at(-1)}`)
   const depthOf = (group: readonly AddedField[]) => group[0]?.inInput.length ?? 0
-  const sorted = [...groups.values()].sort((one, other) => depthOf(one) - depthOf(other))
-  return sorted.length > GROUPS_MAX ? [...sorted.slice(0, GROUPS_MAX), sorted.slice(GROUPS_MAX).flat()] : sorted
+  return [...groups.values()].sort((one, other) => depthOf(one) - depthOf(other)).slice(0, GROUPS_MAX)
 }
 
 function asInputs(group: readonly AddedField[]): Group {
