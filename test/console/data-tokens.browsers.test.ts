@@ -60,6 +60,6 @@ test('the Data page follows the rights of a token, and keeps a draft for the nex
   await Promise.all([page.waitForEvent('dialog').then((question) => question.dismiss()), enter('root')])
   await click('Save …')
   await click('Save')
-  await page.getByText('Done.').waitFor()
+  await page.getByText('Done.', { exact: true }).waitFor()
   assert.equal(await (await send('GET', 'kv/app/id/1')).text(), 'new')
 })

@@ -159,7 +159,7 @@ test('the console creates a token once, keeps it until it is saved, and revokes 
   await picture(viewer, 'token-created')
   await dialog.getByLabel('I have saved it').check()
   for (const name of ['Close', 'Revoke …', 'Revoke']) await click(page, name)
-  await page.getByText('Done.').waitFor()
+  await page.getByText('Done.', { exact: true }).waitFor()
   assert.equal(await statusOf('<b>/'), 401)
 })
 

@@ -292,7 +292,7 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
     await dialog.getByText('10m, from cluster').waitFor()
     await dialog.getByText('flotilla config set placement.downAfter 10m').waitFor()
     await dialog.getByRole('button', { name: 'Change', exact: true }).click()
-    await dialog.getByText('Done.').waitFor()
+    await dialog.getByText('Done.', { exact: true }).waitFor()
     assert.deepEqual(asked.at(-1), ['', { placement: { downAfter: '10m' } }])
     assert.deepEqual(asked.at(-2), ['?dry_run=true', { placement: { downAfter: '10m' } }])
     await closeOutcome(dialog)

@@ -103,7 +103,7 @@ export function collectionSteps(story: Story): void {
     })
     await page.getByText('The white space before and after the record is not stored.').waitFor()
     await page.getByRole('dialog').getByRole('button', { name: 'Save', exact: true }).click()
-    await page.getByText('Done.').waitFor()
+    await page.getByText('Done.', { exact: true }).waitFor()
     await page.keyboard.press('Escape')
     assert.equal(await shop.holderOf('file'), 'ada')
     await shop.assertIndexed()

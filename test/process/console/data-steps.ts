@@ -46,7 +46,7 @@ export function dataSteps({ cluster, viewer, step, visit }: Story): void {
     await page.getByLabel('Value', { exact: true }).getByText('of somebody else').waitFor()
     await page.getByRole('button', { name: 'Overwrite revision' }).click()
     await dialog.getByRole('button', { name: 'Save', exact: true }).click()
-    await dialog.getByText('Done.').waitFor()
+    await dialog.getByText('Done.', { exact: true }).waitFor()
     await closeOutcome(dialog)
     await page.getByLabel('Value').getByText('figs').waitFor()
     const answer = await cluster().http('s3', { method: 'GET', path: '/kv/fruit/7' })
@@ -140,7 +140,7 @@ export function dataSteps({ cluster, viewer, step, visit }: Story): void {
     const dialog = page.getByRole('dialog')
     const save = async (name = 'Save'): Promise<void> => {
       await dialog.getByRole('button', { name, exact: true }).click()
-      await dialog.getByText('Done.').waitFor()
+      await dialog.getByText('Done.', { exact: true }).waitFor()
       await closeOutcome(dialog)
     }
     expectAbsenceAndConflict(viewer(), 'files/photo.png')
