@@ -49,7 +49,7 @@ function startBackup(t: TestContext, cluster: ProcessCluster, db: Client): Runni
 
 test(
   'a shop with 200 callers runs beside workers, watchers, snapshots, a backup and a move',
-  { timeout: 600_000 },
+  { timeout: 540_000 + scaled(60_000) },
   (t) =>
     withCluster({ broker: ANY_BROKER, stores: 4, shards: 1 }, async (cluster) => {
       for (const key of SHOP_SPLIT_KEYS) await succeeded(cluster, 'shard', 'split', '--at', key, '--wait')

@@ -7,8 +7,11 @@ import path from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { Results } from './reporter.ts'
 
-/** A test process that runs longer is considered hung, usually on a handle that a failed test left open. */
-const PROCESS_MS_MAX = 600_000
+/**
+ * A test process that runs longer is considered hung, usually on a handle that a failed test left open. The longest tests
+ * take about a minute for each unit of `TEST_SCALE`.
+ */
+const PROCESS_MS_MAX = 540_000 + 60_000 * (Number(process.env.TEST_SCALE) || 1)
 /** Time for Node to report its own timeout. */
 const REPORT_MS = 5_000
 const HAS_PROCESS_GROUPS = process.platform !== 'win32'
