@@ -77,7 +77,7 @@ export function dataSteps({ cluster, viewer, step, visit }: Story): void {
     await visit(viewer(), 'data?prefix=tree%2F')
     await page.getByText('1,503 keys').waitFor()
     const prefixes = page.getByRole('group', { name: 'Nested prefixes' }).getByRole('button')
-    // They come from another request than the count.
+    // They appear only once another request has shown that the prefix is no collection or queue.
     await prefixes.last().waitFor()
     assert.match((await prefixes.allTextContents()).join(), /^big\/ 1,500 keys, [\d.]+ KiB,zoë: 2 keys, 58 B$/)
     await page.getByRole('table', { name: 'Open snapshots' }).getByText('tree0').waitFor()
