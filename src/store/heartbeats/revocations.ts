@@ -46,8 +46,11 @@ import type { SettingsCache } from './settings-cache.ts'
 const FETCH_TIMEOUT_MS = 1_000
 /** More than one, because a sender may be behind too, or may not receive. */
 const FETCHES_MAX = 3
-/** The reply of a store that is behind has the watermark too, and would trigger the next fetch at once. */
-const FETCH_PAUSE_MS = 100
+/**
+ * The time from an unsuccessful fetch to the next from that store. The reply of one that is behind would trigger it at once.
+ * After a lost fetch, another must fit into the second for which a gateway holds its output.
+ */
+const FETCH_INTERVAL_MS = 200
 const DISPROVED_MAX = 16
 
 export class Revocations {
@@ -155,14 +158,17 @@ export class Revocations {
     this.#fetching.add(store)
     this.#clock.soon(() => {
       // The frame may have been the push itself.
-      if (!this.isBehind) this.#fetching.delete(store)
-      else
-        callStore(this.#transport, store, { kind: 'cached-settings' }, FETCH_TIMEOUT_MS, (reply) => {
-          if (reply?.kind === 'cached-settings') this.#adopt(reply.config)
-          if (reply !== undefined && this.isBehind)
-            this.#clock.after(FETCH_PAUSE_MS, () => this.#fetching.delete(store))
-          else this.#fetching.delete(store)
-        })
+      if (!this.isBehind) {
+        this.#fetching.delete(store)
+        return
+      }
+      const pause = this.#clock.after(FETCH_INTERVAL_MS, () => this.#fetching.delete(store))
+      callStore(this.#transport, store, { kind: 'cached-settings' }, FETCH_TIMEOUT_MS, (reply) => {
+        if (reply?.kind === 'cached-settings') this.#adopt(reply.config)
+        if (this.isBehind) return
+        pause.cancel()
+        this.#fetching.delete(store)
+      })
     })
   }
 

@@ -157,6 +157,27 @@ test('a gateway that cannot get the list withholds all output for stored tokens,
     assert(further.revocations.isBehind)
   }))
 
+test('a lost fetch of the list is repeated before a request of a valid token fails', () =>
+  withCluster(4, async (cluster) => {
+    const { hub } = cluster
+    const { victim, others, second, gateway, valid, revoke } = await prepare(cluster, 'follower')
+    hub.partition([victim], others)
+    await revoke()
+    let fetches = 0
+    hub.policy = ({ bytes }) => {
+      const requests = readFrame(bytes)?.flatMap(({ kind, body }) => (kind === 'request' ? [decodeRequest(body)] : []))
+      const isFetch = requests?.some((request) => request.ok && request.value.kind === 'cached-settings') === true
+      return isFetch && ++fetches === 1 ? [] : undefined
+    }
+    hub.heal()
+    hub.partition(
+      [victim],
+      others.filter((id) => id !== second),
+    )
+    while (fetches === 0) await delay(1)
+    assert.deepEqual([await gateway.statuses(valid), fetches], [[200], 2])
+  }))
+
 test('an open watch delivers no change that follows the revocation', () =>
   withCluster(1, async (cluster) => {
     const gateway = await openGateway(cluster, 's1')

@@ -148,6 +148,14 @@ export const SETTINGS_MUTANTS: readonly Mutant[] = [
     breaks: 'no handler runs for a token that may be revoked',
   },
   {
+    id: 'repeat a lost fetch of the list only after its timeout',
+    area: 'revocations',
+    file: 'src/store/heartbeats/revocations.ts',
+    before: 'this.#clock.after(FETCH_INTERVAL_MS,',
+    after: 'this.#clock.after(FETCH_INTERVAL_MS + FETCH_TIMEOUT_MS,',
+    breaks: 'one lost frame ends no stream of a valid token',
+  },
+  {
     id: 'fetch the list only from the placement driver',
     area: 'revocations',
     file: 'src/store/heartbeats/revocations.ts',
