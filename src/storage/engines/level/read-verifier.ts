@@ -42,6 +42,8 @@ export const TRUST_MS = 5_000
 /** Most short checks find their blocks in the page cache, and each needs a turn of the event loop. */
 const CONCURRENT_CHECKS = { short: 32, long: 4 }
 const BLOCKS_PER_SHORT_READ = 4
+/** Reads wait for the check of a compaction, and on a busy machine each of its own waits for a core and for the event loop. */
+const READS_PER_INPUT = 4
 /** With short keys, enough for about 100 GB of tables, or 10 GB with Snappy. Beyond that, a read may load an index again. */
 const CACHE_BYTES = 128 * 1024 * 1024
 /** A failed read stops the store, so a check waits this long for a free file descriptor. */
@@ -357,7 +359,8 @@ export class ReadVerifier {
   async #checkInput(table: LiveTable, range: EngineRange): Promise<void> {
     const { links } = this.tables
     // A compaction does not use filters.
-    const defects = await this.#defectsIn(links.fileOf(table), table, { skipsFilter: true })
+    const options = { skipsFilter: true, readsMax: this.#early.lacksRoom ? 1 : READS_PER_INPUT }
+    const defects = await this.#defectsIn(links.fileOf(table), table, options)
     if (defects === undefined || defects.length === 0) return await links.remove([table])
     const contained = this.#events.corruptInput(table, defects, range)
     this.fence(

@@ -50,6 +50,8 @@ export interface CheckOptions {
   readonly onFilter?: (content: Buffer) => void
   /** Overrides the read size, for a check that a caller waits for. */
   readonly stepBytes?: number
+  /** How many reads may be in flight. Defaults to one. */
+  readonly readsMax?: number
 }
 
 /** The read size. Verifying more would block the loop for over half a millisecond. */
@@ -91,6 +93,27 @@ function unusable(reason: string): Defect {
 async function visited(visit: VisitBlock, bytes: Buffer, at: number, handle: BlockHandle): Promise<boolean> {
   const content = await contentOf(bytes, at, handle)
   return content !== undefined && visit(content)
+}
+
+interface Step {
+  readonly start: number
+  end: number
+  readonly blocks: IndexEntry[]
+}
+
+/** Joins adjacent blocks into reads. */
+function stepsOf(blocks: readonly IndexEntry[], stepBytes: number): Step[] {
+  const steps: Step[] = []
+  for (const block of blocks) {
+    const { offset, bytes } = block.handle
+    const end = offset + bytes + TRAILER_BYTES
+    const last = steps.at(-1)
+    if (last?.end === offset && end - last.start <= stepBytes) {
+      last.end = end
+      last.blocks.push(block)
+    } else steps.push({ start: offset, end, blocks: [block] })
+  }
+  return steps
 }
 
 class TableCheck {
@@ -142,29 +165,24 @@ class TableCheck {
     }
   }
 
-  /** Reads adjacent blocks together. */
   async #checkData(all: TableIndex): Promise<readonly Defect[]> {
-    const { visit, select, stepBytes = STEP_BYTES } = this.#options
-    const index = select?.(all) ?? all.entries()
-    for (let first = 0; first < index.length;) {
-      const start = (index[first] as IndexEntry).handle.offset
-      let end = start
-      let next = first
-      for (let entry = index[next]; entry?.handle.offset === end; entry = index[next]) {
-        const entryEnd = end + entry.handle.bytes + TRAILER_BYTES
-        if (next > first && entryEnd - start > stepBytes) break
-        end = entryEnd
-        next++
+    const { visit, select, stepBytes = STEP_BYTES, readsMax = 1 } = this.#options
+    const steps = stepsOf(select?.(all) ?? all.entries(), stepBytes)
+    const reads: Promise<Buffer>[] = []
+    for (const [position, { start, blocks }] of steps.entries()) {
+      for (const ahead of steps.slice(position + reads.length, position + readsMax)) {
+        const read = this.#read(ahead.start, ahead.end - ahead.start)
+        // Its turn may not come, if an earlier read fails.
+        read.catch(() => {})
+        reads.push(read)
       }
-      const bytes = await this.#read(start, end - start)
-      for (let i = first; i < next; i++) {
-        const { handle, after, upTo } = index[i] as IndexEntry
+      const bytes = await (reads.shift() as Promise<Buffer>)
+      for (const { handle, after, upTo } of blocks) {
         const at = handle.offset - start
         const isUsable =
           isSound(bytes, at, handle) && (visit === undefined || (await visited(visit, bytes, at, handle)))
         if (!isUsable) this.#defects.push({ kind: 'block', handle, after, upTo })
       }
-      first = next
     }
     return this.#defects
   }

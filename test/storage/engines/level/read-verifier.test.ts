@@ -14,7 +14,7 @@ import { filterHash, mayContain } from '../../../../src/storage/engines/level/ta
 import type { TableIndex } from '../../../../src/storage/engines/level/table-index.ts'
 import { TableSet } from '../../../../src/storage/engines/level/table-set.ts'
 import { testClock } from '../../../support/clocks/real-clock.ts'
-import { fileHandlePrototype, flipBit } from '../../../support/storage/compression.ts'
+import { blockWith, fileHandlePrototype, flipBit } from '../../../support/storage/compression.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 
 /** As many as a full table has. */
@@ -57,6 +57,25 @@ test('an index locates the block of each key', async () => {
     assert.deepEqual(after, i === 0 ? undefined : index.entry(i - 1).upTo)
   }
   assert.equal(index.blocksBelow(Buffer.from('~')), BLOCKS)
+})
+
+test('a check that reads ahead finds each corrupt block, and reports a failed read once', async (t) => {
+  const { directory, table, file } = await writeTable()
+  const corrupt = [0, 101, BLOCKS - 1].map((i) => blockWith(path.dirname(directory), keyOf(i)).offset)
+  for (const offset of corrupt) flipBit(file, offset + 100)
+  const prototype = await fileHandlePrototype(file)
+  const { read } = prototype
+  let [running, most, failsFrom] = [0, 0, Number.POSITIVE_INFINITY]
+  t.mock.method(prototype, 'read', async function (this: unknown, ...call: [Buffer, number, number, number]) {
+    if (call[3] >= failsFrom && call[3] < 2 * failsFrom) throw Object.assign(new Error('failed'), { code: 'EIO' })
+    most = Math.max(most, ++running)
+    return await Reflect.apply(read, this, call).finally(() => running--)
+  })
+  const options = { stepBytes: 5_000, readsMax: 4 }
+  const defects = await checkTable(file, table, options)
+  assert.deepEqual([defects?.map((defect) => defect.kind === 'block' && defect.handle.offset), most], [corrupt, 4])
+  failsFrom = 50_000
+  await assert.rejects(checkTable(file, table, options), { code: 'IO_ERROR' })
 })
 
 test('the filter admits every key of a table, and few others', async () => {
