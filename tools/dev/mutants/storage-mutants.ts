@@ -78,8 +78,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     id: 'trust the inputs of a compaction',
     area: 'corrupt tables',
     file: 'src/storage/engines/level/read-verifier.ts',
-    before: 'links.fileOf(table), table, { skipsFilter: true })',
-    after: 'links.fileOf(table), table, { select: () => [] })',
+    before: 'const options = { skipsFilter: true,',
+    after: 'const options = { select: () => [],',
     breaks: 'a compaction never hides corruption',
   },
   {
