@@ -275,28 +275,27 @@ test('reads and writes wait for the check of a compaction', async (t) => {
   const { store, engine, directory } = await running(t, 'none')
   const prototype = await fileHandlePrototype(hideKey(directory))
   // Holds the checks of whole tables, which have the only long reads.
-  let [held, release] = [0, (): void => {}]
-  const released = new Promise<void>((resolve) => {
-    release = resolve
-  })
+  const held = new Set<FileHandle>()
+  const { promise: released, resolve: release } = Promise.withResolvers<void>()
   const { read } = prototype
   t.mock.method(prototype, 'read', async function (this: FileHandle, ...call: [Buffer, number, number, number]) {
-    if (call[2] > 256 * 1024 && ++held > 0) await released
+    if (call[2] > 256 * 1024 && held.add(this)) await released
     return await Reflect.apply(read, this, call)
   })
   const compaction = engine.compact(DATA_RANGE)
-  await poll('both inputs are being checked', 30_000, () => held >= 2)
+  await poll('both inputs are being checked', 30_000, () => held.size >= 2)
   let hasWritten = false
   const write = engine.exclusively(async () => {
     hasWritten = true
   })
-  const get = assert.rejects(store.getMany([HIT]), isDamaged)
+  // A failure before the release would leave the store unable to close.
+  const get = store.getMany([HIT]).catch(isDamaged)
   // These keys are outside the compaction.
   for (let i = 0; i < 20; i++) await engine.getMany([`\x7f${i}`])
   const wroteEarly = hasWritten
   release()
-  await Promise.all([compaction, write, get])
-  assert.equal(wroteEarly, false)
+  await Promise.all([compaction, write])
+  assert.deepEqual({ isDamaged: await get, wroteEarly }, { isDamaged: true, wroteEarly: false })
 })
 
 test('an engine whose state record was corrupt when it was compacted is set aside at the next start', async (t) => {
