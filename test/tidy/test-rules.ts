@@ -3,7 +3,7 @@ import path from 'node:path'
 import { type Repository, resolveImport } from '../support/repository.ts'
 
 /** Folders whose tests have no single source folder as their subject. */
-const UNMIRRORED = ['process', 'smoke', 'docs', 'fuzz', 'support', 'storage/data-store/stress']
+const UNMIRRORED = ['process', 'mutants', 'smoke', 'docs', 'fuzz', 'support', 'storage/data-store/stress']
 
 /**
  * A test of `src/X` is in `test/X`, and one of `tools/X`, `bench/X` or `shard-map/X` is under the same path in `test`.

@@ -26,7 +26,7 @@ test('the name of a file selects its suite, and every suite has files', () => {
 })
 
 test('the gate runs every test file that kills a mutant', () => {
-  const killers = new Set(read('tools/dev/mutants/RESULTS.md').match(/test\/[\w/.-]+\.test\.ts/g))
+  const killers = new Set(read('test/mutants/RESULTS.md').match(/test\/[\w/.-]+\.test\.ts/g))
   assert.ok(killers.size > 0)
   assert.deepEqual(
     [...killers].filter((file) => !FILES.includes(file) || !isInGate(file)),

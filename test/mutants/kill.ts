@@ -58,7 +58,7 @@ const QUICK_MS_MAX = 15_000
 const UNKNOWN_MS = 2_000
 const SIMULATOR = 'tools/dev/sim/main.ts'
 const SEEDER = 'test/support/seed.ts'
-const REPORTER = 'tools/dev/mutants/first-failure.ts'
+const REPORTER = 'test/mutants/first-failure.ts'
 const SURVIVED: Catches = { simulation: undefined, tests: undefined }
 
 /** Runs both the simulator and the tests. */

@@ -4,8 +4,8 @@ import { existsSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
 import { transform } from 'esbuild'
-import { AREA_TESTS, MUTANTS, type Mutant, placesOf, plant } from '../../../../tools/dev/mutants/index.ts'
-import { ROOT } from '../../../support/places.ts'
+import { ROOT } from '../support/places.ts'
+import { AREA_TESTS, MUTANTS, type Mutant, placesOf, plant } from './index.ts'
 
 const MUTANTS_MIN = 45
 

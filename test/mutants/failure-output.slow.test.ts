@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { test } from 'node:test'
-import { MUTANTS, WorkingCopy } from '../../../../tools/dev/mutants/index.ts'
-import { ROOT } from '../../../support/places.ts'
+import { ROOT } from '../support/places.ts'
+import { MUTANTS, WorkingCopy } from './index.ts'
 
 const PLANTED = 'any revision satisfies a condition'
 const SEEDS_MAX = 20

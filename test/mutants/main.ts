@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { parseArgs } from 'node:util'
-import { isInGate } from '../test-runner/suites.ts'
+import { isInGate } from '../../tools/dev/test-runner/suites.ts'
 import { Baseline } from './baseline.ts'
 import {
   type BaselineSources,
@@ -30,13 +30,13 @@ const HELP = `Usage: npm run mutants -- [options]
   --resume          skip mutants whose cached verdict is still valid
   --at-most N       stop after this many mutants; continue with --resume
   --keep FILE       append each verdict to this file (.artifacts/mutants.jsonl)
-  --results         update the table in tools/dev/mutants/RESULTS.md, marking rows without a current verdict as earlier
+  --results         update the table in test/mutants/RESULTS.md, marking rows without a current verdict as earlier
 
 A run may be paused or interrupted at any time. Completed verdicts are kept.
 Exit codes: 0 every mutant was killed or is known to survive, 1 one was not, 2 usage.`
 
-const ROOT = path.resolve(import.meta.dirname, '../../..')
-const RESULTS = 'tools/dev/mutants/RESULTS.md'
+const ROOT = path.resolve(import.meta.dirname, '../..')
+const RESULTS = 'test/mutants/RESULTS.md'
 const TESTS_PER_SIMULATION = 4
 const EXIT_INTERRUPTED = 130
 const COMMAND = 'npm run mutants -- --results'

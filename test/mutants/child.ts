@@ -6,7 +6,7 @@ import { spawn } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
-import { GATE_SEED } from '../test-runner/suites.ts'
+import { GATE_SEED } from '../../tools/dev/test-runner/suites.ts'
 import { groupProcessorMs } from './processor-time.ts'
 
 export interface ChildResult {

@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto'
 import { appendFileSync, existsSync, mkdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
-import { isInGate } from '../test-runner/suites.ts'
+import { isInGate } from '../../tools/dev/test-runner/suites.ts'
 import type { Catches, Costs } from './kill.ts'
 import { AREA_TESTS, type Mutant } from './mutant.ts'
 import type { WorkingCopy } from './working-copy.ts'

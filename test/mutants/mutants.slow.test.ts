@@ -4,6 +4,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { test } from 'node:test'
+import { ROOT } from '../support/places.ts'
 import {
   catchesInResults,
   evidenceOf,
@@ -22,8 +23,7 @@ import {
   VerdictCache,
   WorkingCopy,
   type Workspace,
-} from '../../../../tools/dev/mutants/index.ts'
-import { ROOT } from '../../../support/places.ts'
+} from './index.ts'
 
 test('rejects a mutant whose anchor is missing or ambiguous', () => {
   const [mutant] = MUTANTS
