@@ -16,6 +16,7 @@ export const RELEASES = {
   '0.5.0': 'a3977b1',
   '0.6.0': '7f5734f',
   '0.7.0': 'a186eb8',
+  '0.8.0': '7d364b9',
 } as const
 
 /** Uses the CLI, because the paths of development scripts differ between commits. */

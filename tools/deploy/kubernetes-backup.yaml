@@ -35,7 +35,7 @@ spec:
             seccompProfile: { type: RuntimeDefault }
           containers:
             - name: backup
-              image: flotilla:0.8.0
+              image: flotilla:0.9.0
               imagePullPolicy: IfNotPresent
               # With --report, `flotilla status` and the alerts notice a missed night.
               args: [backup, /backups, --keep, "14", --report, 1d]

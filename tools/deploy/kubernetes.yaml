@@ -127,7 +127,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: flotilla }
       containers:
         - name: flotilla
-          image: flotilla:0.8.0
+          image: flotilla:0.9.0
           imagePullPolicy: IfNotPresent
           args: [start, -c, /etc/flotilla/flotilla.yaml]
           env:
