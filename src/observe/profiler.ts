@@ -2,7 +2,7 @@
  * On-demand profiling through the V8 inspector, in formats that browser developer tools can open. There is no cost
  * while idle. The caller must run only one profile at a time.
  */
-import { Session } from 'node:inspector/promises'
+import type { Session } from 'node:inspector/promises'
 import { type Clock, sleep } from '../base/index.ts'
 
 /** Sampling at 1 kHz resolves about 1% of CPU time, and costs about as much. */
@@ -38,7 +38,9 @@ export async function takeHeapProfile(seconds: number, clock: Clock, signal: Abo
 
 /** Disconnecting also stops any running profiler. */
 async function withInspector(use: (session: Session) => Promise<string>): Promise<string> {
-  const session = new Session()
+  // A Node without the inspector cannot import this module, but can run a store.
+  const inspector = await import('node:inspector/promises')
+  const session = new inspector.Session()
   session.connect()
   try {
     return await use(session)

@@ -55,6 +55,7 @@ const CODE_RULES: readonly WordRule[] = [
     within: LIBRARY,
     except: { 'src/base/realms.ts': 'tries this realm first' },
   },
+  { word: /\bTemporal\b/, why: 'some builds of Node lack it', within: ALL },
   { word: /\bonly:\s*true/, why: 'the other tests would not run', within: ALL },
   { word: /\b(?:it|test|describe|suite)\.todo\b/, why: 'a test exists or does not', within: ALL },
   { word: /\b(?:it|test|describe|suite)\.skip\b|\bskip:\s*true\b/, why: 'a skipped test says why', within: ALL },
