@@ -68,7 +68,10 @@ export async function* listDeadLetters(
 ): AsyncIterableIterator<DeadLetter> {
   rejectUnknownFields(options, 'deadLetters', ['limit', 'reverse', ...REQUEST_OPTIONS])
   const { limit: _limit, reverse: _reverse, ...request } = options
-  for await (const entries of batches(client.scan({ ...options, prefix: keys.dead }))) {
+  // A letter that is retried and fails again gets a key after this one.
+  const last = await client.keys({ ...request, prefix: keys.dead, reverse: true, limit: 1 }).next()
+  const end = last.done ? keys.dead : new Uint8Array([...last.value, 0])
+  for await (const entries of batches(client.scan({ ...options, prefix: keys.dead, end }))) {
     const letters = entries.map(({ key, value }) => ({ key: new TextDecoder().decode(key), value }))
     const stored = await client.getMany(
       letters.map(({ key }) => keys.detailsKey(key)),

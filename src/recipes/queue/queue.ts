@@ -234,8 +234,8 @@ export class Queue {
   }
 
   /**
-   * Iterates over the jobs in the order of delivery, followed by the dead letters. A job that changes its state meanwhile
-   * can be missed or appear twice. `timeout` applies to each page.
+   * Iterates over the jobs in the order of delivery, followed by the dead letters. It ends however many jobs arrive, and has
+   * each dead letter once. Any other job that moves meanwhile can be missed or appear twice. `timeout` applies to each page.
    * @example
    * for await (const { id, lastError } of mails.jobs({ state: 'dead' })) console.log(id, lastError)
    */
@@ -243,7 +243,7 @@ export class Queue {
     return listJobs(this.#link, options)
   }
 
-  /** Iterates over the jobs that are no longer tried, oldest first. */
+  /** Iterates over the jobs that are no longer tried, oldest first. A job that is retried meanwhile does not appear again. */
   deadLetters(options: DeadLetterOptions = {}): AsyncIterableIterator<DeadLetter> {
     return listDeadLetters(this.#client, this.#link, this.#keys, options)
   }

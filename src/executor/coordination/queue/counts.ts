@@ -34,19 +34,22 @@ export async function countJobs(
     oldestSinceMs(draft, keys, wallMs),
     draft.fetch([keys.paused]),
   ])
-  const oldestAge = sinceMs === 0 ? null : Math.max(0, wallMs - sinceMs)
+  const waiting = Math.max(0, items - active) + due
+  // If no oldest job was found, those that were counted have only just arrived or left.
+  const oldestAge = waiting + active === 0 || sinceMs === 0 ? null : Math.max(0, wallMs - sinceMs)
   const pause = isPause(draft.peek(keys.paused)?.value) && ({ paused: true } as const)
-  return { waiting: Math.max(0, items - active) + due, active, delayed, dead, oldestAge, ...pause }
+  return { waiting, active, delayed, dead, oldestAge, ...pause }
 }
 
-/** Returns 0 if no job is waiting or active, or the first has no stored time. */
+/** Returns `wallMs` if no job is waiting or active, and 0 if the first was stored without a time. */
 async function oldestSinceMs(draft: Draft, keys: QueueLayout, wallMs: number): Promise<number> {
   const [due] = (await draft.list(keys.scheduled, keys.dueEnd(wallMs), 1)).items
+  const dueMs = due === undefined ? wallMs : keys.stateOf(due.key).sinceMs
   const [item] = (await draft.list(keys.items, `${keys.items}:`, 1)).items
-  const dueMs = due && keys.stateOf(due.key).sinceMs
   const number = item && keys.numberOf(item.key)
-  if (number === undefined) return dueMs ?? 0
-  await draft.fetch([keys.attempts + number])
-  const { sinceMs } = keys.stateOf(keys.items + number, draft.peek(keys.attempts + number)?.value)
-  return Math.min(sinceMs, dueMs ?? sinceMs)
+  if (number === undefined) return dueMs
+  // A worker may complete the item meanwhile. The scan then finds the state of the next one.
+  const [state] = (await draft.scan(keys.attempts + number, endOf(keys.attempts), 1)).items
+  if (state !== undefined) return Math.min(dueMs, keys.stateOf(keys.items + number, state.value).sinceMs)
+  return (await draft.revisionOf(keys.items + number)) === 0 ? dueMs : 0
 }

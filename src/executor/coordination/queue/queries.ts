@@ -75,11 +75,12 @@ async function listJobs(
   for (const { part } of remaining(keys, await rangesOf(draft, keys, wallMs, state), cursor)) {
     const [, end] = part
     for (let start: Key | undefined = part[0]; start !== undefined && start < end;) {
-      if (scans++ === SCANS_MAX) return { jobs, next: toCursor(keys, start, end) }
+      if (scans++ === SCANS_MAX) return { jobs, next: await boundedCursor(draft, keys, start, end) }
       const page = await draft.scan(start, end, Math.min(SCAN_ITEMS_MAX, Math.max(SCAN_ITEMS_MIN, limit + 1)))
       await draft.fetch(page.items.flatMap(({ key }) => companionsOf(keys, key)))
       for (const item of page.items) {
-        if (jobs.length === limit || draft.fill >= 1) return { jobs, next: toCursor(keys, item.key, end) }
+        if (jobs.length === limit || draft.fill >= 1)
+          return { jobs, next: await boundedCursor(draft, keys, item.key, end) }
         const job = await listed(draft, keys, wallMs, item, state)
         if (job !== undefined) jobs.push(job)
       }
@@ -87,6 +88,15 @@ async function listJobs(
     }
   }
   return { jobs, next: null }
+}
+
+/**
+ * Ends the range at its present last key, so that a listing cannot chase new jobs. A retried job has a higher number than
+ * any dead letter, so it is not listed again if it fails again.
+ */
+async function boundedCursor(draft: Draft, keys: QueueLayout, start: Key, end: Key): Promise<string | null> {
+  const [last] = (await draft.list(start, end, 1, true)).items
+  return toCursor(keys, start, `${last?.key ?? start}\0`)
 }
 
 /** In the order of delivery. */

@@ -34,10 +34,7 @@ export function remaining(
 ): { readonly range: Range; readonly part: Range }[] {
   const resumed = fromCursor(keys, cursor)
   // The delayed range starts at the present, which can overtake the cursor.
-  const first =
-    resumed === undefined
-      ? 0
-      : ranges.findIndex(([start, end]) => resumed[0] <= end && (resumed[0] >= start || resumed[1] === end))
+  const first = resumed === undefined ? 0 : ranges.findIndex(([start, end]) => resumed[0] <= end && resumed[1] > start)
   if (first < 0) return []
   return ranges.slice(first).map((range, i) => ({ range, part: i === 0 ? within(range, resumed) : range }))
 }
