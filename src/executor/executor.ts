@@ -175,7 +175,7 @@ export class Executor {
       client: new RouterClient(router, async () => {}),
     }
     this.#coordinator = new Coordinator(
-      { ...this.#context, leads: options.leads, onFatal: options.onFatal },
+      { ...this.#context, leads: options.leads, logger: options.logger, onFatal: options.onFatal },
       options.formats,
     )
   }

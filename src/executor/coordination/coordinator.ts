@@ -102,9 +102,9 @@ export class Coordinator {
   }
 
   #queueOf(keys: QueueLayout): QueueResource {
-    const { clock, random } = this.#context
+    const { clock, random, logger } = this.#context
     const storesDetails = (): boolean => this.#formats.isExpected(FORMAT_QUEUE_CONTROL)
-    return new QueueResource(keys, { clock, random, storesDetails, enter: () => this.catalog.enter(keys) })
+    return new QueueResource(keys, { clock, random, logger, storesDetails, enter: () => this.catalog.enter(keys) })
   }
 }
 

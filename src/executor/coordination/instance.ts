@@ -1,6 +1,6 @@
 /** The commands and waiters of one lock or queue. It runs one round at a time, and handles the rounds that fail. */
 import type { Key } from '../../../shard-map/index.ts'
-import { exponentialBackoffMs, Reservation } from '../../base/index.ts'
+import { exponentialBackoffMs, type Logger, Reservation } from '../../base/index.ts'
 import { abandonOf, type Operation } from '../../protocol/coordination/index.ts'
 import type { ErrorValue, ExecuteRequest, FlotillaError, Outcome } from '../../protocol/index.ts'
 import type { Router, Watch } from '../../router/index.ts'
@@ -25,6 +25,7 @@ export type Route = Pick<ExecuteRequest, 'shard' | 'rangeEpoch'>
 
 export interface InstanceContext extends ExecutorContext {
   readonly finished: FinishedRequests
+  readonly logger: Logger
   /** Whether this store still leads the shard to which the request was routed. */
   leads(request: Route): boolean
   onFatal(error: Error): void

@@ -1,12 +1,20 @@
 /** Schedules release one job for each time. */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { silentLogger } from '../../../src/base/index.ts'
 import { timeAfter } from '../../../src/executor/coordination/queue/cron.ts'
+import { padded } from '../../../src/protocol/coordination/index.ts'
 import { type Item, Queue } from '../../../src/recipes/index.ts'
+import { CrashableClock } from '../../support/clocks/crashable-clock.ts'
 import { TestCluster } from '../../support/cluster/test-cluster.ts'
 import { workFor } from './workers.ts'
 
+// Some builds of Node lack it.
+Reflect.deleteProperty(globalThis, 'Temporal')
+
+const HOUR_MS = 3_600_000
+const YEAR_MS = 365 * 24 * HOUR_MS
 const CLUSTER = { stores: 1 }
 const EVERY_SECOND = { cron: '* * * * * *' }
 const timesOf = (jobs: readonly Item[]): number[] =>
@@ -18,6 +26,25 @@ function assertEverySecond(times: readonly number[], first: number | null, least
     times.map((_, i) => Number(first) + 1_000 * i),
   )
   assert(times.length >= least, `${times.length} jobs`)
+}
+
+/** Returns the error of the stores' clocks, which the test can change. */
+function skewClocks(t: TestContext): { ms: number } {
+  const skew = { ms: 0 }
+  const { wallMs } = CrashableClock.prototype
+  CrashableClock.prototype.wallMs = () => Date.now() + skew.ms
+  t.after(() => Object.assign(CrashableClock.prototype, { wallMs }))
+  return skew
+}
+
+/** Stores a schedule of the queue `q` without evaluating it. */
+async function storeSchedule(
+  { client }: Pick<TestCluster, 'client'>,
+  name: string,
+  definition: { nextAt: number; [field: string]: unknown },
+): Promise<void> {
+  await client.json().put(`q/schedules/${name}`, { timeZone: 'UTC', lastAt: 0, ...definition })
+  await client.put(`q/upcoming/${padded(definition.nextAt)}/${name}`, name)
 }
 
 test('each time gives one job, with several processes, a split and a new leader', () =>
@@ -139,6 +166,103 @@ test('a leader whose clock is behind does not release a time again', () =>
     assert.deepEqual(await new Queue(db, 'q').schedule('tick', EVERY_SECOND, 'v'), { nextAt: lastAt + 1_000 })
   }))
 
+for (const [worker, busyMs] of [
+  ['an idle', 0],
+  ['a busy', 1_500],
+] as const)
+  test(`a schedule with ${worker} worker recovers from a clock that was a year ahead`, (t) =>
+    TestCluster.with(CLUSTER, async ({ client: db }) => {
+      const skew = skewClocks(t)
+      const queue = new Queue(db, 'q')
+      await queue.schedule('tick', EVERY_SECOND, 'v')
+      const jobs = workFor(queue, 30_000, () => sleep(busyMs), { concurrency: 10, ttl: 5 })
+      await sleep(3_000)
+      skew.ms = YEAR_MS
+      await sleep(3_000)
+      skew.ms = 0
+      const correctedMs = Date.now()
+      const times = timesOf(await jobs)
+      const later = times.filter((time) => time > correctedMs && time < correctedMs + HOUR_MS)
+      assertEverySecond(later, later[0] ?? null, 19)
+      assert.equal(new Set(times).size, times.length)
+      // The year that the clock skipped gives one job.
+      assert(times.length < 40, `${times.length} jobs`)
+      assert.equal(await db.count({ prefix: 'q/upcoming/' }), 1)
+    }))
+
+test('schedules that were stored under a wrong clock are repaired after one take, or by storing them again', (t) =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const skew = skewClocks(t)
+    const queue = new Queue(db, 'q')
+    const daily = { cron: `0 ${(new Date().getUTCHours() + 12) % 24} * * *` }
+    const nextAt = timeAfter(daily, Date.now())
+    skew.ms = YEAR_MS
+    await Promise.all(Array.from({ length: 250 }, (_, i) => queue.schedule(`s${i}`, daily, `s${i}`)))
+    await sleep(20_000)
+    skew.ms = 0
+    assert.deepEqual(await queue.schedule('s99', daily, 's99'), { nextAt })
+    await sleep(20_000)
+    assert.equal(await queue.take({ ttl: 5 }), undefined)
+    await sleep(5_000)
+    const listed = await queue.schedules()
+    assert.equal(listed.length, 250)
+    for (const each of listed) assert.deepEqual([each.nextAt, Buffer.from(each.value).toString()], [nextAt, each.name])
+  }))
+
+test('a clock that is set back by less than an hour repeats no time, also under a new leader', (t) =>
+  TestCluster.with({ stores: 3 }, async (cluster) => {
+    const skew = skewClocks(t)
+    const queue = new Queue(cluster.client, 'q')
+    const { nextAt } = await queue.schedule('tick', EVERY_SECOND, 'v')
+    const jobs = workFor(queue, 30_000)
+    await sleep(8_000)
+    skew.ms = -5_000
+    cluster.crash(await cluster.leaderStore(2))
+    await sleep(10_000)
+    skew.ms = -0.9 * HOUR_MS
+    await sleep(6_000)
+    assertEverySecond(timesOf(await jobs), nextAt, 11)
+  }))
+
+test('a daily time that a wrong clock has released early is not released again', () =>
+  TestCluster.with(CLUSTER, async (cluster) => {
+    const queue = new Queue(cluster.client, 'q')
+    const daily = { cron: `0 ${(new Date().getUTCHours() + 12) % 24} * * *` }
+    const lastAt = Number(timeAfter(daily, Date.now()))
+    await storeSchedule(cluster, 'daily', { ...daily, lastAt, nextAt: lastAt + YEAR_MS })
+    assert.deepEqual(await workFor(queue, 1_000), [])
+    assert.equal((await queue.schedules())[0]?.nextAt, lastAt + 24 * HOUR_MS)
+  }))
+
+test('a schedule that a store cannot evaluate is reported, and resumes once it can be evaluated', (t) =>
+  TestCluster.with(CLUSTER, async (cluster) => {
+    const log = t.mock.method(silentLogger, 'log')
+    const queue = new Queue(cluster.client, 'q')
+    const lastAt = 1_000 * Math.floor(Date.now() / 1_000)
+    await storeSchedule(cluster, 'tick', { ...EVERY_SECOND, timeZone: 'Mars/Olympus', nextAt: lastAt })
+    assert.deepEqual(timesOf(await workFor(queue, 65_000)), [lastAt])
+    const errors = log.mock.calls.flatMap(({ arguments: [level, , fields] }) => (level === 'error' ? [fields] : []))
+    assert.deepEqual(errors, Array(2).fill({ queue: 'q', schedule: 'tick', ...EVERY_SECOND, timeZone: 'Mars/Olympus' }))
+    assert.equal((await queue.schedules())[0]?.nextAt, null)
+
+    // A store of 0.8.0 without `Temporal` leaves this state.
+    await sleep(20_000)
+    await storeSchedule(cluster, 'tick', { ...EVERY_SECOND, nextAt: 4e15, lastAt })
+    const resumedMs = Date.now()
+    const [missed, ...later] = timesOf(await workFor(queue, 5_500))
+    assert.equal(missed, lastAt + 1_000)
+    assertEverySecond(later, 1_000 * Math.floor(resumedMs / 1_000 + 1), 5)
+  }))
+
+test('a question mark stands for any day, and the two day fields are alternatives', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const queue = new Queue(db, 'q')
+    const noon = await queue.schedule('s', { cron: '0 12 * * *' }, '')
+    for (const cron of ['0 12 ? * *', '0 0 12 * * ?']) assert.deepEqual(await queue.schedule('s', { cron }, ''), noon)
+    const next = (cron: string) => new Date(timeAfter({ cron }, Date.parse('2027-01-09'))).getUTCDate()
+    assert.deepEqual(['0 0 13 * FRI', '0 0 20 * FRI', '0 0 */10 * FRI'].map(next), [13, 15, 11])
+  }))
+
 test('an invalid schedule is refused, and stores nothing', () =>
   TestCluster.with(CLUSTER, async ({ client: db }) => {
     const queue = new Queue(db, 'q')
@@ -148,6 +272,8 @@ test('an invalid schedule is refused, and stores nothing', () =>
       ...crons.map((cron) => ({ cron })),
       ...zones.map((timeZone) => ({ ...EVERY_SECOND, timeZone })),
       { ...EVERY_SECOND, tz: 'UTC' },
+      // These are noon in EventBridge.
+      ...['0 12 * * ? *', '0 12 ? * 2-6 *'].map((cron) => ({ cron })),
       // The clocks skip this hour in every year.
       { cron: '* * 2 * 3 0L', timeZone: 'Europe/Oslo' },
       '* * * * *',
@@ -164,7 +290,7 @@ test('a fixed time runs once on each day on which the clocks change, and an inte
   const runs = (cron: string, timeZone: string, from: string, count: number): string[] => {
     let ms = Date.parse(`2027-${from}Z`)
     return Array.from({ length: count }, () => {
-      ms = timeAfter({ cron, timeZone }, ms) ?? assert.fail()
+      ms = Number(timeAfter({ cron, timeZone }, ms))
       return new Date(ms).toISOString().slice(5, 16)
     })
   }

@@ -91,7 +91,7 @@ export class QueueView implements Listing {
       { name: 'Name', cell: ({ schedule }) => keyNode(schedule) },
       { name: 'Cron', cell: ({ cron }) => h('code.whole', visible(cron)) },
       { name: 'Time zone', cell: ({ timeZone }) => visible(timeZone) },
-      { name: 'Next job', cell: ({ nextAt }) => (nextAt === null ? 'never' : this.#time(nextAt)) },
+      { name: 'Next job', cell: ({ nextAt }) => (nextAt === null ? 'suspended' : this.#time(nextAt)) },
       { name: 'Value', cell: ({ value, encoding }) => h('code.job-value', previewOf(value, encoding)) },
     ]
     return [

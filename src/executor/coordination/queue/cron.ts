@@ -3,66 +3,88 @@
  * for each: a skipped time runs at the end of the gap, and a repeated one at its first occurrence. A schedule with a
  * wildcard or step in its time runs whenever the clock matches. These are the rules of Vixie cron.
  */
-import { Cron, CronPattern } from 'croner'
+import { Cron, CronDate, CronPattern } from 'croner'
 
 export const TIME_ZONE_DEFAULT = 'UTC'
 const SYNTAX = { mode: '5-or-6-parts', fixedTimeRule: 'no-wildcard' } as const
-/** Two changes of the clocks in each of 50 years. Any day of the calendar recurs within 40. */
-const OFFSETS_MAX = 100
+const REQUIREMENT = 'cron must be an expression of five or six fields, such as "0 2 * * *"'
+/** A zone's offset changes by at most this much, and at most once in this time. */
+const DAY_MS = 86_400_000
+/** A time that the clocks skip takes up to four steps a year, and any day of the calendar recurs within 40 years. */
+const STEPS_MAX = 200
 
-interface Times {
+export interface Times {
   readonly cron: string
   readonly timeZone?: string | undefined
 }
 
-/** Returns why the schedule is not acceptable, if it is not. */
+/** Returns why a new schedule is not acceptable, if it is not. */
 export function scheduleProblem(times: Times, wallMs: number): string | undefined {
-  const next = evaluate(times, wallMs)
-  return typeof next === 'string' ? next : undefined
+  const next = timeAfter(times, wallMs)
+  if (typeof next === 'string') return next
+  // croner reads `?` as `*` in any field, so it would accept the six fields of EventBridge, which end with the year.
+  const fields = times.cron.trim().split(/\s+/)
+  return [...fields.slice(0, -3), ...fields.slice(-2, -1)].some((field) => field.includes('?'))
+    ? 'cron must have "?" only as the day of the month or week; the first of six fields is the second, and there is no year'
+    : undefined
 }
 
-/** Returns undefined if there is no such time, or if this runtime does not know the time zone. */
-export function timeAfter(times: Times, afterMs: number): number | undefined {
-  const next = evaluate(times, afterMs)
-  return typeof next === 'number' ? next : undefined
-}
-
-function evaluate({ cron, timeZone = TIME_ZONE_DEFAULT }: Times, afterMs: number): number | string {
-  if (!isTimeZone(timeZone)) return 'timeZone must be UTC or an IANA name with an area, such as Europe/Oslo'
-  const requirement = 'cron must be an expression of five or six fields, such as "0 2 * * *"'
+/** Returns the next time, or why this runtime finds none. */
+export function timeAfter({ cron, timeZone = TIME_ZONE_DEFAULT }: Times, afterMs: number): number | string {
+  // croner keeps a formatter for each spelling of a zone.
+  const zone = timeZone.toLowerCase()
+  if (!isTimeZone(zone)) return 'timeZone must be UTC or an IANA name with an area, such as Europe/Oslo'
   // croner takes text with a colon for the date of a single run. With a plus, it can search 400 years for a day.
-  if (/[:+]/.test(cron)) return requirement
+  if (/[:+]/.test(cron)) return REQUIREMENT
   try {
-    // croner keeps a formatter for each spelling of a zone.
     const next = new CronPattern(cron, undefined, SYNTAX).isFixedTime
-      ? new Cron(cron, { ...SYNTAX, timezone: timeZone.toLowerCase() }).nextRun(new Date(afterMs))?.getTime()
-      : nextMatch(cron, timeZone, afterMs)
+      ? new Cron(cron, { ...SYNTAX, timezone: zone }).nextRun(new Date(afterMs))?.getTime()
+      : nextMatch(cron, zone, afterMs)
     return next ?? 'cron must match a time in the future'
   } catch (error) {
-    return `${requirement}: ${(error as Error).message.replace(/^CronPattern: /, '')}`
+    return `${REQUIREMENT}: ${(error as Error).message.replace(/^CronPattern: /, '')}`
   }
 }
 
 /** Searches one period of a constant offset at a time. Given the zone, croner would try each second that the clocks skip. */
-function nextMatch(cron: string, timeZone: string, afterMs: number): number | undefined {
-  let start = Temporal.Instant.fromEpochMilliseconds(Math.floor(afterMs) + 1).toZonedDateTimeISO(timeZone)
-  for (let offsets = 0; offsets < OFFSETS_MAX; offsets++) {
-    const times = new Cron(cron, { ...SYNTAX, utcOffset: start.offsetNanoseconds / 60e9 })
-    const next = times.nextRun(new Date(start.epochMilliseconds - 1))?.getTime()
-    const end = start.getTimeZoneTransition('next')
-    if (next === undefined || end === null || next < end.epochMilliseconds) return next
-    start = end
+function nextMatch(cron: string, zone: string, afterMs: number): number | undefined {
+  let startMs = Math.floor(afterMs) + 1
+  for (let steps = 0; steps < STEPS_MAX; steps++) {
+    const utcOffset = offsetMinutes(zone, startMs)
+    const nextMs = new Cron(cron, { ...SYNTAX, utcOffset }).nextRun(new Date(startMs - 1))?.getTime()
+    if (nextMs === undefined) return undefined
+    const endMs = Math.min(nextMs, startMs + DAY_MS)
+    if (offsetMinutes(zone, endMs) !== utcOffset) startMs = transitionBetween(zone, startMs, endMs)
+    else if (endMs === nextMs) return nextMs
+    // No offset gives a match that is more than a day from both ends.
+    else startMs = Math.max(endMs, nextMs - DAY_MS)
   }
   return undefined
 }
 
+/** Returns the first time with the offset of `endMs`. `Temporal` knows it, but some builds of Node lack that. */
+function transitionBetween(zone: string, startMs: number, endMs: number): number {
+  const offset = offsetMinutes(zone, startMs)
+  let [beforeMs, afterMs] = [startMs, endMs]
+  while (afterMs - beforeMs > 1) {
+    const middleMs = Math.floor((beforeMs + afterMs) / 2)
+    if (offsetMinutes(zone, middleMs) === offset) beforeMs = middleMs
+    else afterMs = middleMs
+  }
+  return afterMs
+}
+
+function offsetMinutes(zone: string, atMs: number): number {
+  const { year, month, day, hour, minute, second, ms } = new CronDate(new Date(atMs), zone)
+  return (Date.UTC(year, month, day, hour, minute, second, ms) - atMs) / 60_000
+}
+
 /** The runtime also accepts offsets, which ignore daylight saving time, and abbreviations: its `BST` is Bangladesh. */
-function isTimeZone(timeZone: string): boolean {
+function isTimeZone(zone: string): boolean {
   try {
-    Temporal.Instant.fromEpochMilliseconds(0).toZonedDateTimeISO(timeZone)
-    return /^(UTC$|[a-z]+\/)/i.test(timeZone)
+    return /^(utc$|[a-z]+\/)/.test(zone) && Number.isFinite(offsetMinutes(zone, 0))
   } catch {
-    // It throws a RangeError for an unknown zone.
+    // croner throws for a zone that `Intl` does not know.
     return false
   }
 }

@@ -1,6 +1,6 @@
 /** The rules of a queue: pushes, deliveries and their receipts, and the pause. */
 import type { Key } from '../../../../shard-map/index.ts'
-import { AssertionFailure, fnv1a, LIMITS, present, utf8Encode } from '../../../base/index.ts'
+import { AssertionFailure, fnv1a, LIMITS, type Logger, present, utf8Encode } from '../../../base/index.ts'
 import {
   type Arguments,
   backoffMs,
@@ -23,7 +23,7 @@ import { describeJob, LEASE_EXPIRED } from './public-form.ts'
 import { endOf } from './ranges.ts'
 import { ScheduleHints, Schedules } from './schedules.ts'
 
-type Sources = Pick<ExecutorContext, 'clock'> & TableSources
+type Sources = Pick<ExecutorContext, 'clock'> & TableSources & { readonly logger: Logger }
 type WithReceipt = Extract<Operation, { readonly receipt: string }>
 type Take = Poll & { readonly name: 'queues/take' }
 
@@ -56,7 +56,7 @@ export class QueueResource implements Resource {
   }
 
   get alarmMs(): number | undefined {
-    return this.#scheduleHints.alarmMs
+    return this.#scheduleHints.alarmMs(this.#sources.clock.wallMs())
   }
 
   invalidate(): void {
@@ -64,11 +64,12 @@ export class QueueResource implements Resource {
   }
 
   begin(draft: Draft, followsConflict: boolean): Evaluation {
-    const { clock } = this.#sources
+    const { clock, logger } = this.#sources
     const wallMs = Math.floor(clock.wallMs())
     const jobs = new JobTable(draft, this.#keys, wallMs, this.#sources, this.#numbering, followsConflict)
     const finder = new JobFinder(jobs, this.#hints, clock)
-    return new QueueEvaluation(jobs, finder, new Schedules(jobs, this.#scheduleHints), this.#pause, followsConflict)
+    const schedules = new Schedules(jobs, this.#scheduleHints, logger)
+    return new QueueEvaluation(jobs, finder, schedules, this.#pause, followsConflict)
   }
 }
 

@@ -9,24 +9,34 @@
  *
  * A new leader learns since when somebody has worked from a take's wait, or from the time in a lock.
  *
+ * A leader also *reviews* the definitions, a page at a time: when it starts to serve the queue, once a minute, and after a
+ * step of its clock. It moves a timer that is further ahead than any clock within an hour of its own would have set it.
+ * That repairs the work of a wrong clock, and resumes a *suspended* schedule, whose next time a leader could not evaluate.
+ *
  * Invariant: a timer counts only while its definition has its time. A restore can leave others, which are deleted when
  * they are due.
  */
 import type { Key } from '../../../../shard-map/index.ts'
-import { utf8Decode, utf8Encode } from '../../../base/index.ts'
+import { type Logger, utf8Decode, utf8Encode } from '../../../base/index.ts'
 import {
   decodeLock,
+  idIn,
   type Operation,
   padded,
   type QueueLayout,
   type Results,
 } from '../../../protocol/coordination/index.ts'
-import { TIME_ZONE_DEFAULT, timeAfter } from './cron.ts'
+import { TIME_ZONE_DEFAULT, type Times, timeAfter } from './cron.ts'
 import type { JobTable } from './job-table.ts'
 import { below } from './ranges.ts'
 
-/** The time of a schedule that this store could not evaluate. Storing the schedule again revives it. */
-const NEVER_MS = 4e15
+/** The next time of a suspended schedule. */
+const SUSPENDED_MS = 4e15
+/** A clock that is set back by up to this much repeats no time. Beyond it, the earlier clock is taken to be wrong. */
+const CLOCK_STEP_MS_MAX = 3_600_000
+/** The times of a longer period give one job, because a job that was taken before a step of the clock seems to span them. */
+const CATCH_UP_MS_MAX = 86_400_000
+const REVIEW_MS = 60_000
 const PAGE_ITEMS = 100
 /** Leaves room for one job and its timer, each with the largest value. */
 const RELEASE_FILL = 0.7
@@ -49,6 +59,11 @@ interface Attendance {
   readonly untilMs: number
 }
 
+interface Review {
+  readonly startedMs: number
+  readonly next: Key | undefined
+}
+
 /** Kept between rounds. Wrong hints can delay jobs or merge them, but cannot repeat a time. */
 export class ScheduleHints {
   dueMs = 0
@@ -58,25 +73,38 @@ export class ScheduleHints {
   settledMs = 0
   /** Set while its times do not fit in one round. */
   unfinished: Attendance | undefined
+  /** When the last review began, and where it continues if it is incomplete. */
+  review: Review | undefined
 
-  get alarmMs(): number | undefined {
-    const isNeeded = this.mayHaveWorker && this.dueMs !== Number.POSITIVE_INFINITY
-    return isNeeded ? Math.min(this.dueMs, this.readMs + LINGER_MS) : undefined
+  alarmMs(wallMs: number): number | undefined {
+    if (!this.mayHaveWorker || this.dueMs === Number.POSITIVE_INFINITY) return undefined
+    if (wallMs < this.readMs) return wallMs
+    return Math.min(this.dueMs, this.readMs + (this.review?.next === undefined ? LINGER_MS : REFRESH_MS))
   }
 }
 
 export class Schedules {
   readonly #jobs: JobTable
   readonly #hints: ScheduleHints
+  readonly #logger: Logger
   #attendance: Attendance | undefined
+  #review: Review | undefined
   /** The earliest timer that this round has written. */
   #writtenMs = Number.POSITIVE_INFINITY
   /** What a commit adds to the hints. */
   #progress: Partial<Pick<ScheduleHints, 'settledMs' | 'unfinished'>> = {}
 
-  constructor(jobs: JobTable, hints: ScheduleHints) {
+  constructor(jobs: JobTable, hints: ScheduleHints, logger: Logger) {
     this.#jobs = jobs
     this.#hints = hints
+    this.#logger = logger
+    this.#review = hints.review
+    if (jobs.wallMs < hints.readMs) {
+      // The clock has been set back.
+      hints.dueMs = 0
+      hints.settledMs = Math.min(hints.settledMs, jobs.wallMs)
+      hints.unfinished = undefined
+    }
     this.#attendance = hints.unfinished
   }
 
@@ -107,16 +135,16 @@ export class Schedules {
     const name = encodeURIComponent(schedule)
     const bytes = Buffer.from(value, 'base64')
     const stored = await this.#definition(name)
-    const isSame = stored?.cron === cron && stored.timeZone === timeZone && stored.nextAt !== NEVER_MS
+    const isSame = stored?.cron === cron && stored.timeZone === timeZone
     const lastAt = stored?.lastAt ?? 0
     const nextAt =
       stored !== undefined && (isSame || stored.nextAt <= wallMs)
-        ? stored.nextAt
-        : (timeAfter({ cron, timeZone }, Math.max(wallMs, lastAt)) ?? NEVER_MS)
+        ? this.#reviewedTime(name, { ...stored, cron, timeZone })
+        : this.#firstTime(name, { cron, timeZone }, lastAt, wallMs)
     const timer = timerKey(keys, name, nextAt)
     await draft.fetch([timer])
     const current = draft.get(timer)?.value
-    if (!isSame || current === undefined || !bytes.equals(current)) {
+    if (!isSame || nextAt !== stored.nextAt || current === undefined || !bytes.equals(current)) {
       await this.#jobs.create()
       if (stored !== undefined) draft.delete(timerKey(keys, name, stored.nextAt))
       this.#store(name, { cron, timeZone, nextAt, lastAt }, bytes)
@@ -138,7 +166,7 @@ export class Schedules {
   async release(isPaused: () => Promise<boolean>): Promise<void> {
     const { draft, keys, wallMs } = this.#jobs
     const hints = this.#hints
-    if (!hints.mayHaveWorker || (wallMs < hints.dueMs && Math.abs(wallMs - hints.readMs) < REFRESH_MS)) return
+    if (!hints.mayHaveWorker || (wallMs < hints.dueMs && wallMs - hints.readMs < REFRESH_MS)) return
     const { items, next } = await draft.list(...below(keys.upcoming), PAGE_ITEMS)
     const timers = items.flatMap(({ key }) => {
       const [, time, name] = /^(\d{16})\/([^/]+)$/.exec(key.slice(keys.upcoming.length)) ?? []
@@ -148,14 +176,16 @@ export class Schedules {
     hints.dueMs = timers[0]?.dueMs ?? Number.POSITIVE_INFINITY
     this.#progress = { settledMs: wallMs, unfinished: undefined }
     if (timers.length === 0) return
+    await this.#reviewPage()
     await this.#noteLock()
     const attendance = this.#attendance
     if (attendance === undefined || (hints.dueMs <= wallMs && (await isPaused()))) {
-      hints.mayHaveWorker = false
+      hints.mayHaveWorker = this.#review?.next !== undefined
       return
     }
     const { untilMs } = attendance
-    const sinceMs = Math.max(attendance.sinceMs, hints.settledMs)
+    const unsettledMs = Math.max(attendance.sinceMs, hints.settledMs)
+    const sinceMs = untilMs - unsettledMs > CATCH_UP_MS_MAX ? untilMs : unsettledMs
     let leftMs = next === undefined ? Number.POSITIVE_INFINITY : 0
     for (const { key, name, dueMs } of timers) {
       if (dueMs > untilMs || draft.fill >= RELEASE_FILL) {
@@ -171,7 +201,71 @@ export class Schedules {
 
   end(isCommitted: boolean): void {
     this.#hints.dueMs = isCommitted ? Math.min(this.#hints.dueMs, this.#writtenMs) : 0
-    if (isCommitted) Object.assign(this.#hints, this.#progress)
+    if (isCommitted) Object.assign(this.#hints, this.#progress, { review: this.#review })
+  }
+
+  async #reviewPage(): Promise<void> {
+    const { draft, keys, wallMs } = this.#jobs
+    const [first, end] = below(keys.schedules)
+    let review = this.#review
+    if (review === undefined || (review.next === undefined && Math.abs(wallMs - review.startedMs) >= REVIEW_MS))
+      review = { startedMs: wallMs, next: first }
+    if (review.next === undefined) return
+    const page = await draft.scan(review.next, end, PAGE_ITEMS)
+    this.#review = { ...review, next: page.next }
+    for (const { key } of page.items) {
+      if (draft.fill >= RELEASE_FILL) {
+        this.#review = { ...review, next: key }
+        return
+      }
+      await this.#repair(key.slice(first.length))
+    }
+  }
+
+  /** Validates the definition only if it changes, so that a review does not conflict with other writers. */
+  async #repair(name: string): Promise<void> {
+    const { draft, keys } = this.#jobs
+    const found = draft.peek(keys.schedules + name)
+    const stored = found && decodeDefinition(found.value)
+    if (stored === undefined || idIn(name) === undefined) return
+    const nextAt = this.#reviewedTime(name, stored)
+    if (nextAt === stored.nextAt) return
+    const timer = timerKey(keys, name, stored.nextAt)
+    await draft.fetch([timer])
+    const value = draft.get(timer)?.value
+    if (value === undefined) return
+    draft.get(keys.schedules + name)
+    draft.delete(timer)
+    this.#store(name, { ...stored, nextAt }, value)
+  }
+
+  /** The times that a suspended schedule has missed give one job, like any others that passed without a worker. */
+  #reviewedTime(name: string, stored: Definition): number {
+    const { wallMs } = this.#jobs
+    const { nextAt, lastAt } = stored
+    if (nextAt === SUSPENDED_MS) return this.#firstTime(name, stored, lastAt, Math.min(lastAt || wallMs, wallMs))
+    return this.#isTooFarAhead(stored, nextAt) ? this.#firstTime(name, stored, lastAt, wallMs) : nextAt
+  }
+
+  /** Returns the first time after both `afterMs` and the last released time, unless a wrong clock released that. */
+  #firstTime(name: string, times: Times, lastAt: number, afterMs: number): number {
+    return this.#timeAfter(name, times, this.#isTooFarAhead(times, lastAt) ? afterMs : Math.max(afterMs, lastAt))
+  }
+
+  #isTooFarAhead(times: Times, timeMs: number): boolean {
+    const boundMs = this.#jobs.wallMs + CLOCK_STEP_MS_MAX
+    if (timeMs <= boundMs) return false
+    const latest = timeAfter(times, boundMs)
+    return typeof latest === 'number' && timeMs > latest
+  }
+
+  #timeAfter(name: string, times: Times, afterMs: number): number {
+    const next = timeAfter(times, afterMs)
+    if (typeof next === 'number') return next
+    const { cron, timeZone } = times
+    const fields = { queue: this.#jobs.keys.base.slice(0, -1), schedule: name, cron, timeZone }
+    this.#logger.log('error', `a schedule is suspended, because this store cannot evaluate it: ${next}`, fields)
+    return SUSPENDED_MS
   }
 
   /** A lock may have been restored, or have outlasted an outage. Unless its holder calls, it vouches for one TTL. */
@@ -195,7 +289,7 @@ export class Schedules {
     do {
       await jobs.add(value, { id: undefined, attempts: 0, sinceMs: nextAt, details: { scheduledAt: nextAt } })
       lastAt = nextAt
-      nextAt = timeAfter(stored, Math.max(nextAt, sinceMs)) ?? NEVER_MS
+      nextAt = this.#timeAfter(name, stored, Math.max(nextAt, sinceMs))
     } while (nextAt <= untilMs && draft.fill < RELEASE_FILL)
     this.#store(name, { ...stored, nextAt, lastAt }, value)
   }
@@ -221,14 +315,14 @@ export function timerKey(keys: QueueLayout, name: string, nextAt: number): Key {
 }
 
 export function publicTime(nextAt: number): number | null {
-  return nextAt === NEVER_MS ? null : nextAt
+  return nextAt === SUSPENDED_MS ? null : nextAt
 }
 
 /** Returns undefined if the queue did not write the value. */
 export function decodeDefinition(value: Uint8Array): Definition | undefined {
   try {
     const { cron, timeZone, nextAt, lastAt } = JSON.parse(utf8Decode(value) ?? '')
-    const areTimes = [nextAt, lastAt].every((time) => Number.isInteger(time) && time >= 0 && time <= NEVER_MS)
+    const areTimes = [nextAt, lastAt].every((time) => Number.isInteger(time) && time >= 0 && time <= SUSPENDED_MS)
     return typeof cron === 'string' && typeof timeZone === 'string' && areTimes
       ? { cron, timeZone, nextAt, lastAt }
       : undefined

@@ -28,7 +28,7 @@ const job = z.object({
   defaults: z.string().optional().describe('The text of `keep-defaults`.'),
 })
 const jobs = z.array(job.extend({ state: z.enum(JOB_STATES), dueAt: time('When a delayed job is due').optional() }))
-const nextAt = time('The time of the next job').nullable()
+const nextAt = time('The time of the next job, or null while the leader cannot evaluate it').nullable()
 const schedules = z.array(
   z.object({ schedule: z.string(), cron: z.string(), timeZone: z.string(), nextAt, value: z.string(), encoding }),
 )
