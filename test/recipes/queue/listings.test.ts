@@ -2,8 +2,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Results } from '../../../src/protocol/coordination/index.ts'
+import { countJobs } from '../../../src/executor/coordination/queue/counts.ts'
+import type { ExecutorContext } from '../../../src/executor/group.ts'
+import { QueueLayout, type Results } from '../../../src/protocol/coordination/index.ts'
 import { PermanentError, Queue } from '../../../src/recipes/index.ts'
+import { systemClock } from '../../../src/system/adapters.ts'
 import { TestCluster } from '../../support/cluster/test-cluster.ts'
 import { workFor } from './workers.ts'
 
@@ -61,16 +64,29 @@ test('a listing of delayed jobs continues after the next ones have become due', 
     assert.deepEqual(await listInPages(cluster, 'delayed', () => sleep(2_000)), ids.toSpliced(2, 2))
   }))
 
-test('the counts have the age of the oldest job while workers drain the queue', () =>
+test('the counts have an age although a worker completes the oldest job between their reads', (t) =>
   TestCluster.with(CLUSTER, async ({ client: db, router }) => {
     const queue = new Queue(db, 'q')
-    const counts = async () => (await router.coordinate('queues/counts', 'q', {}, {})) as Results['queues/counts']
-    await pushJobs(queue, 200)
+    const context = { router, clock: systemClock } as unknown as ExecutorContext
+    const counts = () => countJobs(context, new QueueLayout('q'), systemClock.nowMs() + 5_000)
+    await pushJobs(queue, 2)
     await sleep(10_000)
-    const workers = Array.from({ length: 4 }, () => workFor(queue, 5_000))
-    let last = await counts()
-    for (; last.waiting + last.active > 0; last = await counts())
-      assert(last.oldestAge !== null && (last.oldestAge >= 10_000 || last.waiting < 20), JSON.stringify(last))
-    assert.equal(last.oldestAge, null)
-    await Promise.all(workers)
+    const scan = router.scan.bind(router)
+    t.mock.method(router, 'scan', async (...call: Parameters<typeof scan>) => {
+      const page = await scan(...call)
+      if (call[0].start === 'q/items/') await (await queue.take({ ttl: 5 }))?.done()
+      return page
+    })
+    const seconds = async () => {
+      const { waiting, oldestAge } = await counts()
+      return [waiting, oldestAge && Math.floor(oldestAge / 1_000)]
+    }
+    assert.deepEqual(
+      [await seconds(), await seconds(), await seconds()],
+      [
+        [2, 10],
+        [1, 0],
+        [0, null],
+      ],
+    )
   }))
