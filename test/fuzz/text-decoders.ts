@@ -35,7 +35,7 @@ import { FlotillaError } from '../../src/protocol/index.ts'
 import { parseDefinition } from '../../src/recipes/collection/definition.ts'
 import { Layout } from '../../src/recipes/collection/layout.ts'
 import { parseExact, parseRecord, recordText } from '../../src/recipes/collection/record-json.ts'
-import { parseKept, patchesOf, withInputs, withPatches } from '../../src/recipes/queue/kept-defaults.ts'
+import { parseKept, withInputs, withPatches } from '../../src/recipes/queue/kept-defaults.ts'
 import { decodeSnapshotId, encodeSnapshotId } from '../../src/router/read-snapshots/snapshot-id.ts'
 import { decodeToken, encodeToken } from '../../src/router/watch/watch-token.ts'
 import { formatHistory, parseHistory } from '../../src/testing/index.ts'
@@ -144,7 +144,7 @@ export const TEXT_DECODERS: readonly Decoder[] = [
     seeds: [
       JSON.stringify({
         inputs: [[[['rows', '0', 'at'], '\0Date 1800000000000']], [[['meta', 'serial'], '\0BigInt 7']]],
-        patches: patchesOf({ id: 'a' }, [[['id'], 'b']]),
+        patches: [{ at: ['id'], fingerprint: 0, parts: [[[], 'b']] }],
       }),
     ].map(bytesOf),
   },

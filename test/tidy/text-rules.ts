@@ -28,7 +28,6 @@ const CODE_RULES: readonly WordRule[] = [
       'src/diagnostics/metric-sampler.ts': 'measures the real event loop',
       'src/client/http/transport/timers.ts': 'the clock adapter of the HTTP client, which must run without src/system',
       'src/client/web-world.ts': 'the composition root of flotilla/client',
-      'src/recipes/queue/clock-readings.ts': 'recognises what a schema has read from the real clock',
       'src/broker/system-clock.ts': 'a broker started on its own is its own composition root',
       'src/storage/directory/lock-holder.ts': 'tells a person when this process began; decides nothing',
       'src/storage/directory/lock-file.ts': 'compares file times with real processes, and never runs in the simulator',

@@ -7,8 +7,9 @@ import { isPromise, present } from '../../base/index.ts'
 import { invalidArgument, jsonCodec, type RequestOptions, type Schema, txScopeOf } from '../../client/index.ts'
 import { backoffMs } from '../../protocol/coordination/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
-import { DefaultedJob } from './defaults.ts'
+import { restore, stabilize } from './defaults.ts'
 import { defaultsOf, isThrottled } from './item.ts'
+import { parseKept } from './kept-defaults.ts'
 import type { RetryPolicy } from './retry-policy.ts'
 import type {
   DeadLetter,
@@ -49,11 +50,9 @@ export function jsonQueue<Value, Input>(
     const { id, value: bytes } = job
     if (schema === undefined) return await codec.decode(bytes, id)
     const { kept, keep } = defaultsOf(job) ?? {}
-    const defaulted = new DefaultedJob(schema, () => unvalidated.decode(bytes, id), bytes.length, kept)
-    const value = await defaulted.restore(() => codec.decode(bytes, id))
-    const defaults = keep && (await defaulted.toKeep(value))
-    if (defaults !== undefined) await keep?.(defaults)
-    return value
+    const parse = () => unvalidated.decode(bytes, id)
+    const typed = { schema, kept: parseKept(kept), parse, decode: () => codec.decode(bytes, id) }
+    return keep === undefined ? (await restore(typed)).value : await stabilize(typed, keep)
   }
 
   const decode = async (job: Stored): Promise<Decoded<Value>> => {

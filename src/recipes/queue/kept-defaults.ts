@@ -4,33 +4,25 @@
  * | Field | Contents |
  * |---|---|
  * | `inputs` | Groups of `[path, tree]` to add to the job's JSON. A schema accepts or rejects a group as a whole |
- * | `patches` | `{ at, fingerprint, parts }`: the `[path, tree]` to replace in the part `at` of an output with that fingerprint |
+ * | `patches` | `{ at, fingerprint, parts }`: the `[path, tree]` to replace in the part `at` of an output with that fingerprint. Only 0.8.0 creates them |
  *
- * Where two entries have the same path, the earlier one applies.
+ * Where two entries have the same path, the earlier one applies. A *tree* is JSON in which some strings have a tag:
+ *
+ * | String | Stands for |
+ * |---|---|
+ * | `\0Date MS`, `\0BigInt DIGITS` | A date, a big integer |
+ * | `\0String TEXT` | A string that begins with NUL |
+ * | `\0Text TEXT` | An object whose `toJSON` returns that text, such as a `URL`. It is read back as the text |
+ * | `\0Other TEXT` | Anything else, which cannot be read back. As the field `\0`, it marks an instance of a class |
  */
-import { fnv1a } from '../../base/index.ts'
-import { withReplaced } from './copy-on-write.ts'
-import {
-  childOf,
-  fieldsOf,
-  fromTree,
-  isBranch,
-  isExact,
-  isInstance,
-  isList,
-  isPlain,
-  ownField,
-  type Part,
-  type Path,
-  PathSet,
-  type Tree,
-  treeOf,
-  typeOf,
-} from './value-tree.ts'
+import { fnv1a, isDate, LIMITS } from '../../base/index.ts'
 
+export type Path = readonly string[]
+type Tree = null | boolean | number | string | readonly Tree[] | { readonly [name: string]: Tree }
+export type Part = readonly [path: Path, tree: Tree]
 export type Group = readonly Part[]
 
-export interface Patch {
+interface Patch {
   readonly at: Path
   readonly fingerprint: number
   readonly parts: readonly Part[]
@@ -40,6 +32,9 @@ export interface KeptDefaults {
   readonly inputs: readonly Group[]
   readonly patches: readonly Patch[]
 }
+
+const TAG = '\0'
+const TAGGED = /^\0(\w+) (.*)$/s
 
 export function parseKept(text: string | undefined): KeptDefaults {
   const isPath = (path: unknown) => Array.isArray(path) && path.every((name) => typeof name === 'string')
@@ -60,67 +55,98 @@ export function withInputs(input: unknown, groups: readonly Group[]): unknown {
   const put = (parent: unknown, [name, ...rest]: Path, tree: Tree): unknown => {
     if (name === undefined) return fromTree(tree)
     const holder = parent ?? {}
-    if (!isPlain(holder) || (Array.isArray(holder) && !(Number(name) <= holder.length))) return parent
-    const value = put(ownField(holder, name), rest, tree)
-    return Object.defineProperty(holder, name, { value, enumerable: true, writable: true, configurable: true })
+    if (!isObject(holder) || (Array.isArray(holder) && !(Number(name) <= holder.length))) return parent
+    return withField(holder, name, put(ownField(holder, name), rest, tree))
   }
   return groups.flat().reduceRight((root, [path, tree]) => put(root, path, tree), input)
 }
 
-/** Applies each patch whose fingerprint matches, and returns the paths that they cover. An inexact part stays as it is. */
-export function withPatches<Value>(output: Value, patches: readonly Patch[]): { value: Value; patched: Path[] } {
-  if (patches.length === 0) return { value: output, patched: [] }
-  const tree = treeOf(output)
-  const parts = patches.flatMap((patch) => {
-    const scope = plainPartOf(tree, patch.at)
-    const isMatch = scope !== undefined && fingerprintOf(scope, patch.parts) === patch.fingerprint
-    return isMatch ? patch.parts.map(([path, each]): Part => [[...patch.at, ...path], each]) : []
-  })
-  const changes = parts.filter(([path, part]) => isExact(part) && part !== plainPartOf(tree, path))
-  const value = withReplaced(
-    output,
-    changes.toReversed().map(([path, part]) => [path, fromTree(part)]),
-  ) as Value
-  return { value, patched: parts.map(([path]) => path) }
-}
-
-/**
- * Returns the patches that put `parts` into a later output. Those in one array form one patch, because a position
- * identifies an element only while the rest of the array is the same.
- */
-export function patchesOf(output: Tree, parts: readonly Part[]): Patch[] {
-  const scopeOf = (path: Path): Path => {
-    const length = path.findIndex((_, i) => isList(plainPartOf(output, path.slice(0, i))))
-    return length < 0 ? path : path.slice(0, length)
+/** Applies each patch whose fingerprint matches. It copies the objects on the way, which the application may share. */
+export function withPatches<Value>(output: Value, patches: readonly Patch[]): Value {
+  const put = (parent: unknown, [name, ...rest]: Path, tree: Tree): unknown => {
+    if (name === undefined) return isExact(tree) ? fromTree(tree) : parent
+    if (!isPlain(parent) || ownField(parent, name) === undefined) return parent
+    const copy = Array.isArray(parent) ? [...parent] : { ...parent }
+    return withField(copy, name, put(parent[name], rest, tree))
   }
-  const reachable = parts.filter(([path]) => plainPartOf(output, path) !== undefined)
-  return [...Map.groupBy(reachable, ([path]) => JSON.stringify(scopeOf(path)))].map(([scope, group]) => {
-    const at: Path = JSON.parse(scope)
-    const relative = group.map(([path, tree]): Part => [path.slice(at.length), tree])
-    return { at, fingerprint: fingerprintOf(plainPartOf(output, at) as Tree, relative), parts: relative }
-  })
+  return patches
+    .filter((patch) => fingerprintOf(output, patch) === patch.fingerprint)
+    .flatMap(({ at, parts }) => parts.map(([path, tree]): Part => [[...at, ...path], tree]))
+    .reduceRight<unknown>((root, [path, tree]) => put(root, path, tree), output) as Value
 }
 
-/** The fields of an instance may depend on each other or on hidden ones, so a patch never replaces them. */
-function plainPartOf(root: Tree, path: Path): Tree | undefined {
-  return path.reduce<Tree | undefined>((tree, name) => (isInstance(tree) ? undefined : childOf(tree, name)), root)
-}
-
-/**
- * Hashes everything in `scope` that does not vary: the position and value of each leaf outside `parts`, and within them
- * how many values of each type there are under each name.
- */
-function fingerprintOf(scope: Tree, parts: readonly Part[]): number {
-  const masked = new PathSet(parts.map(([path]) => path))
+/** Hashes the position and value of each leaf outside the patch's parts, and the names and types within them. */
+function fingerprintOf(output: unknown, { at, parts }: Patch): number | undefined {
+  const masked = new Set(parts.map(([path]) => JSON.stringify(path)))
   const lines: string[] = []
-  const visit = (tree: Tree, path: Path, shape: string): void => {
-    const isMasked = masked.covers(path)
-    lines.push(isMasked ? `${shape} ${typeOf(tree)}` : JSON.stringify([path, isBranch(tree) ? typeOf(tree) : tree]))
-    // A record is a patch of its own only if its names vary.
-    const hasNames = !isList(tree) && !(isMasked && path.length === 0)
-    if (isBranch(tree))
-      for (const [name, field] of fieldsOf(tree)) visit(field, [...path, name], `${shape}.${hasNames ? name : ''}`)
+  const visit = (tree: Tree, path: Path, shape: string, isInPart: boolean): void => {
+    const isMasked = isInPart || masked.has(JSON.stringify(path))
+    lines.push(isMasked ? `${shape} ${typeOf(tree)}` : JSON.stringify([path, isObject(tree) ? typeOf(tree) : tree]))
+    const hasNames = !Array.isArray(tree) && !(isMasked && path.length === 0)
+    for (const [name, field] of fieldsOf(tree))
+      visit(field, [...path, name], `${shape}.${hasNames ? name : ''}`, isMasked)
   }
-  visit(scope, [], '')
-  return fnv1a(lines.sort().join('\n'))
+  try {
+    visit(treeOf(at.reduce(ownField, output)), [], '', false)
+    return fnv1a(lines.sort().join('\n'))
+  } catch {
+    // The output has no such part, or none with a tree.
+    return undefined
+  }
+}
+
+/** Throws if the value has no JSON, or more fields than a stored value can have. */
+export function treeOf(root: unknown): Tree {
+  let fields = 0
+  function tagged(this: Record<string, unknown>, name: string, json: unknown): unknown {
+    if (++fields > LIMITS.valueBytesMax) throw new RangeError('the value has too many fields')
+    const value = this[name]
+    if (isDate(value)) return `${TAG}Date ${value.getTime()}`
+    if (typeof json === 'bigint') return `${TAG}BigInt ${json}`
+    if (typeof json !== 'string') return json
+    if (isObject(value)) return `${TAG}Text ${json}`
+    return json.startsWith(TAG) ? `${TAG}String ${json}` : json
+  }
+  return JSON.parse(JSON.stringify(root, tagged))
+}
+
+function fromTree(tree: Tree): unknown {
+  if (Array.isArray(tree)) return tree.map(fromTree)
+  if (isObject(tree)) return Object.fromEntries(fieldsOf(tree).map(([name, field]) => [name, fromTree(field)]))
+  const [, tag, text = tree] = (typeof tree === 'string' && TAGGED.exec(tree)) || []
+  if (tag === 'Date') return new Date(Number(text))
+  return tag === 'BigInt' ? BigInt(text as string) : text
+}
+
+/** Whether `fromTree` returns an equal of the original. */
+function isExact(tree: Tree): boolean {
+  return isObject(tree) ? Object.values(tree).every(isExact) : !['Text', 'Other'].includes(typeOf(tree))
+}
+
+function typeOf(tree: Tree): string {
+  if (isObject(tree)) return Array.isArray(tree) ? 'array' : 'record'
+  const tag = typeof tree === 'string' ? TAGGED.exec(tree)?.[1] : undefined
+  if (tag !== undefined && tag !== 'String') return tag
+  return tree === null ? 'null' : typeof tree
+}
+
+function fieldsOf(tree: Tree): [name: string, tree: Tree][] {
+  return isObject(tree) ? Object.entries(tree).filter(([name]) => name !== TAG) : []
+}
+
+/** Unlike an assignment, this also sets a field named `__proto__`. */
+function withField(parent: object, name: string, value: unknown): object {
+  return Object.defineProperty(parent, name, { value, enumerable: true, writable: true, configurable: true })
+}
+
+export function ownField(parent: unknown, name: string): unknown {
+  return isObject(parent) && Object.hasOwn(parent, name) ? parent[name] : undefined
+}
+
+export function isObject(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null
+}
+
+function isPlain(value: unknown): value is Record<string, unknown> {
+  return Array.isArray(value) || (isObject(value) && [Object.prototype, null].includes(Object.getPrototypeOf(value)))
 }
