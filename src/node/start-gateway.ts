@@ -43,6 +43,7 @@ import { keepHeapHeadroom, scheduleAsBatch } from './process-tuning.ts'
 import { SettingsReader } from './settings-reader.ts'
 import type { Reload, RunningNode } from './start-node.ts'
 
+const STOPPING = { code: 'not-running', message: 'the gateway is stopping' }
 const OUTNUMBERED = {
   code: 'outnumbered',
   message: 'another cluster of this name has more stores; restart this gateway to use it',
@@ -103,9 +104,7 @@ export async function startGatewayProcess(
     contact.start(following.admin, settingsReader)
     let isStopping = false
     const notReady = (): string[] =>
-      isStopping
-        ? ['the gateway is stopping']
-        : [...contact.reasons(), ...(isOutnumbered() ? [OUTNUMBERED.message] : [])]
+      isStopping ? [STOPPING.message] : [...contact.reasons(), ...(isOutnumbered() ? [OUTNUMBERED.message] : [])]
     let feeds: Feeds | undefined
     const gateway = await openGateway({
       config,
@@ -260,7 +259,8 @@ async function openGateway(parts: {
     feeds,
     readiness: () => {
       const reasons = notReady()
-      return { ready: reasons.length === 0, reasons, ...(isOutnumbered() ? { causes: [OUTNUMBERED] } : {}) }
+      const causes = [STOPPING, OUTNUMBERED].filter(({ message }) => reasons.includes(message))
+      return { ready: reasons.length === 0, reasons, ...(causes.length > 0 && { causes }) }
     },
     clock,
     random,

@@ -324,7 +324,10 @@ export class HttpTransport {
     if (!isResponse(attempt)) return attempt.isTimeout ? 'silent' : 'unresponsive'
     // A proxy may hide the route with 401 or 404, which says nothing against the gateway.
     if (!isUnavailable(attempt.status)) return 'ready'
-    return attempt.json?.code === 'NOT_READY' ? 'not-ready' : 'unresponsive'
+    const { code, causes } = attempt.json ?? {}
+    // A gateway that is stopping still responds to its pending requests, as when it has stopped listening.
+    const isStopping = Array.isArray(causes) && causes.some((cause) => cause?.code === 'not-running')
+    return code === 'NOT_READY' && !isStopping ? 'not-ready' : 'unresponsive'
   }
 
   async #openStream({ path, lastEventId, timeoutMs }: StreamRequest, signal: CancelSignal): Promise<OpenStream> {

@@ -13,6 +13,8 @@ const NO_LEADER = { status: 503, code: 'NO_LEADER', outcome: 'none', retryable: 
 class Gateways {
   /** Isolated gateways report NOT_READY and hold all other requests. */
   readonly isolated = new Set<string>()
+  /** Stopping gateways report NOT_READY too, but complete their requests. */
+  readonly stopping = new Set<string>()
   /** Every request other than a probe, as `host METHOD` plus the last event id of a watch. */
   readonly requests: string[] = []
   probes = 0
@@ -26,6 +28,8 @@ class Gateways {
   async #respond({ host, pathname }: URL, { method, headers, signal }: RequestInit): Promise<Response> {
     if (pathname === '/readyz') {
       this.probes++
+      if (this.stopping.has(host))
+        return Response.json({ code: 'NOT_READY', causes: [{ code: 'not-running' }] }, { status: 503 })
       return this.isolated.has(host) ? Response.json({ code: 'NOT_READY' }, { status: 503 }) : Response.json({})
     }
     this.requests.push(`${host} ${method} ${new Headers(headers).get('last-event-id') ?? ''}`.trim())
@@ -102,6 +106,14 @@ scenario('a partially applied batch is not resent', async (gateways, client) => 
 scenario('a write held by an isolated gateway ends before its timeout and is not resent', async (gateways, client) => {
   gateways.isolated.add('a')
   await assert.rejects(client.put('k', 'v', { timeout: 2_000 }), { code: 'UNAVAILABLE', outcome: 'unknown' })
+  await client.del('k')
+  assert.deepEqual(gateways.requests, ['a PUT', 'b DELETE'])
+})
+
+scenario('a write waits for a stopping gateway, and the next one avoids it', async (gateways, client) => {
+  gateways.stopping.add('a')
+  gateways.a = () => delay(4_000, new Response(null, { status: 204, headers: { 'flotilla-revision': '9' } }))
+  assert.equal((await client.put('k', 'v')).revision, 9)
   await client.del('k')
   assert.deepEqual(gateways.requests, ['a PUT', 'b DELETE'])
 })
