@@ -85,6 +85,7 @@ export {
   ownerOfRow,
 } from './metadata-rows.ts'
 export { isCount } from './numbers.ts'
+export { PauseMeter } from './pause-meter.ts'
 export { errorMessage, inThisRealm, isBytes, isDate, isError, isPromise } from './realms.ts'
 export { BUNDLED_RELEASE, isUnsupportedRelease, OLDEST_RELEASE, RELEASE } from './release.ts'
 export { revisionFloor } from './revision-floor.ts'

@@ -65,6 +65,7 @@ export class LocalAdmin {
       hasStore: store !== undefined,
       listen: undefined,
       allowAnonymous: true,
+      isInProcess: true,
       router: this.#router,
       version: VERSION,
       readiness: () => {

@@ -1,11 +1,20 @@
 /** A command that waits in an instance's queue, or belongs to the group that is being evaluated. */
 
 import { contentHash, utf8Encode } from '../base/index.ts'
-import type { CommandOutcome, ErrorValue, ExecuteRequest, MachineCommand, Reply } from '../protocol/index.ts'
+import {
+  type CommandOutcome,
+  type ErrorValue,
+  type ExecuteRequest,
+  type MachineCommand,
+  type Reply,
+  timeout,
+} from '../protocol/index.ts'
 import { type MachineHost, toPlainError, type Verdict } from './machine-host.ts'
 
 /** The approximate memory of a queued command, without its text. */
 const OVERHEAD_BYTES = 1024
+/** A command commits even shortly after its deadline, so that the retry of a slow one finds its receipt. */
+export const LATE_COMMIT_MS = 1_000
 
 /** The part of a store's call that the executor needs. */
 export interface Caller {
@@ -64,6 +73,16 @@ export class Command {
     this.#caller = undefined
     caller?.respond(reply)
   }
+}
+
+/**
+ * Fails the evaluated commands that must no longer commit, as after a pause: their callers may have written newer values
+ * through another leader. Returns whether there are any. The others must then be evaluated again.
+ */
+export function failLate(evaluated: readonly { readonly command: Command }[], nowMs: number): boolean {
+  const late = evaluated.filter(({ command }) => nowMs > command.deadlineMs + LATE_COMMIT_MS)
+  for (const { command } of late) command.fail(timeout('the command was evaluated after its deadline', 'none'))
+  return late.length > 0
 }
 
 /**

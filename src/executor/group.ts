@@ -9,7 +9,7 @@ import type { Client } from '../client/index.ts'
 import type { KvReceipt, ReceiptConflict } from '../machine/index.ts'
 import { type CommandOutcome, decodeOutcome, encodeOutcome, FlotillaError } from '../protocol/index.ts'
 import type { StoreRouter } from '../router/index.ts'
-import type { Command } from './command.ts'
+import { type Command, failLate, LATE_COMMIT_MS } from './command.ts'
 import { GroupMemory, type MemoryEstimate, outOfMemory } from './group-memory.ts'
 import { asFlotillaError, type Evaluation, type Verdict } from './machine-host.ts'
 import type { MachineStats } from './machine-stats.ts'
@@ -75,6 +75,7 @@ export class Group {
     try {
       const evaluation = await this.#evaluate()
       if (evaluation === undefined || this.#evaluated.length === 0) return
+      if (failLate(this.#evaluated, this.#context.clock.nowMs())) return
       const keyed = this.#evaluated.filter(({ command }) => command.request.once !== undefined)
       const conflicts = await this.#commit(evaluation, keyed.map(receiptOf))
       if (conflicts === undefined) for (const evaluated of this.#evaluated) this.#respond(evaluated)
@@ -84,9 +85,11 @@ export class Group {
     }
   }
 
-  /** Commits even shortly after the callers' deadline, so that the retry of a slow command finds its receipt. */
   get #timeoutMs(): number {
-    return Math.min(LIMITS.requestTimeoutMsMax, Math.max(1_000, this.#deadlineMs - this.#context.clock.nowMs()))
+    return Math.min(
+      LIMITS.requestTimeoutMsMax,
+      Math.max(LATE_COMMIT_MS, this.#deadlineMs - this.#context.clock.nowMs()),
+    )
   }
 
   #addDuplicate(command: Command): boolean {

@@ -25,6 +25,7 @@
  *
  * Serving everything with Node's parser and Hono would be simpler, but slower; `fast-path/fast-path.ts` has figures.
  */
+import { EventEmitter } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { getRequestListener } from '@hono/node-server'
 import { MemoryBudget, Shares, silentEvents, silentTracer, sleep } from '../base/index.ts'
@@ -37,6 +38,7 @@ import { ExchangeSet } from './http/exchange-set.ts'
 import { replaceCertificates } from './http/http-server.ts'
 import { Listener } from './http/listener.ts'
 import { MountedAdapter } from './http/mounted-adapter.ts'
+import { GatewayPauses } from './http/pauses.ts'
 import type { SlowPort } from './http/slow-request.ts'
 import { WriteScheduler } from './http/write-scheduler.ts'
 import { ENCODED_CHANGES_BYTES_MAX, GATEWAY_LIMITS } from './limits.ts'
@@ -81,12 +83,14 @@ export interface Gateway {
 export async function openGateway(options: GatewayOptions, added: AddedRoutes): Promise<Gateway> {
   const running = new RunningGateway(options, added)
   await running.listen(options.listen)
+  if (options.isInProcess !== true) running.measurePauses()
   return running
 }
 
 class RunningGateway implements Gateway {
   readonly #services: Services
   readonly #set: ExchangeSet
+  readonly #pauses: GatewayPauses
   readonly #app: GatewayApp
   readonly #authentication: Authentication
   readonly #listener: Listener | undefined
@@ -100,6 +104,7 @@ class RunningGateway implements Gateway {
     const limits = { ...GATEWAY_LIMITS, ...options.limits }
     this.tls = options.tls
     const memory = options.memory ?? new MemoryBudget(options.clock).requests
+    this.#pauses = new GatewayPauses(options.clock)
     this.#services = {
       router: options.router,
       storeId: options.storeId,
@@ -107,6 +112,7 @@ class RunningGateway implements Gateway {
       isOutnumbered: options.isOutnumbered ?? (() => false),
       clusterIdentity: options.clusterIdentity ?? (() => ''),
       clock: options.clock,
+      pauses: this.#pauses,
       random: options.random,
       logger: options.logger,
       events: options.events ?? silentEvents,
@@ -141,6 +147,7 @@ class RunningGateway implements Gateway {
     const direct: HotRoutes = new HotRoutes(routes, middleware)
     const hot = options.fastPath === false ? undefined : direct
     this.#listener = options.listen && new Listener({ services, set, app: this.#app, hot, tls: options.tls })
+    if (this.#listener !== undefined) this.#pauses.servers.add(this.#listener.server)
   }
 
   get address(): string {
@@ -153,6 +160,8 @@ class RunningGateway implements Gateway {
   })
 
   async fetch(request: Request, bindings?: unknown): Promise<Response> {
+    const server = Object(bindings).incoming?.socket?.server
+    if (server instanceof EventEmitter) this.#pauses.servers.add(server)
     const adapter = new MountedAdapter(request, bindings)
     const exchange = new Exchange(this.#services, this.#set, adapter)
     const { response } = adapter.builder
@@ -175,6 +184,10 @@ class RunningGateway implements Gateway {
     this.host = address.address
     this.port = address.port
     this.#services.events.emit({ type: 'gateway_listening', data: { address: this.address } })
+  }
+
+  measurePauses(): void {
+    this.#pauses.start()
   }
 
   setLimits(limits: Partial<GatewayLimits>): void {
@@ -217,6 +230,7 @@ class RunningGateway implements Gateway {
     else await this.#listener.drain(sendClientsAway)
     await this.#drainMounted(untilMs)
     this.#set.stop()
+    this.#pauses.stop()
     events.emit({ type: 'gateway_closed' })
   }
 

@@ -64,6 +64,8 @@ export interface GatewayOptions {
   readonly fastPath?: boolean
   /** Lets `Gateway.fetch` serve requests although no tokens are configured. */
   readonly allowAnonymous?: boolean
+  /** Set if only this process calls `Gateway.fetch`, so that no request can have waited for a pause. */
+  readonly isInProcess?: boolean
   /** The value of `cluster.id`. */
   readonly clusterName?: string
   readonly router: Router

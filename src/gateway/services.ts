@@ -1,7 +1,7 @@
 /**
  * What every exchange of one gateway shares.
  */
-import type { Clock, EventSink, Logger, Random, Shares, Tracer } from '../base/index.ts'
+import type { Clock, EventSink, Logger, PauseMeter, Random, Shares, Tracer } from '../base/index.ts'
 import type { TokenPolicy } from '../protocol/index.ts'
 import type { Router } from '../router/index.ts'
 import type { ChangeEncoder } from './encoding/change-encoder.ts'
@@ -19,6 +19,7 @@ export interface Services {
   readonly clusterIdentity: () => string
   readonly isOutnumbered: () => boolean
   readonly clock: Clock
+  readonly pauses: Pick<PauseMeter, 'pausedMs'>
   readonly random: Random
   readonly logger: Logger
   readonly events: EventSink

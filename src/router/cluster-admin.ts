@@ -25,6 +25,7 @@ import {
   unexpectedReply,
 } from '../protocol/index.ts'
 import { namingOlderStore } from './older-store.ts'
+import { deadlineOf, until } from './route.ts'
 import { type CallFailure, RoutedCall } from './routed-call.ts'
 import type { RoutingContext } from './routing-context.ts'
 import type { AdminRouter, CallOptions, ShardLeadership } from './types.ts'
@@ -211,8 +212,10 @@ export class ClusterAdmin implements AdminRouter {
   }
 
   async operate(request: OperateRequest, options: CallOptions = {}): Promise<unknown> {
+    const deadlineMs = deadlineOf(this.#context, options)
     await this.#whenKnown(options)
-    const reply = await this.#toPlacement({ kind: 'operate', request }, options, isIdempotent(request))
+    const left = until(this.#context, options, deadlineMs)
+    const reply = await this.#toPlacement({ kind: 'operate', request }, left, isIdempotent(request))
     const { answer } = reply
     if (!answer.ok) throw new FlotillaError(answer.error)
     return answer.document

@@ -27,13 +27,13 @@ export function deadlineOf({ clock }: Pick<RoutingContext, 'clock'>, options: Ca
   return clock.nowMs() + (options.timeoutMs ?? LIMITS.requestTimeoutMsDefault)
 }
 
-/** Returns the options with the timeout reduced to the time left until the deadline. */
+/** Returns the options with the timeout reduced to the time left until the deadline. With none left, nothing is sent. */
 export function until<Options extends CallOptions>(
   { clock }: Pick<RoutingContext, 'clock'>,
   options: Options,
   deadlineMs: number,
 ): Options {
-  const timeoutMs = Math.max(1, deadlineMs - clock.nowMs())
+  const timeoutMs = Math.max(0, deadlineMs - clock.nowMs())
   return { ...options, timeoutMs }
 }
 

@@ -38,15 +38,15 @@ export async function runTxn(
   const hasElse = request.whenFalse.length > 0
   let direct = directCommit(request)
   if (options.idempotencyKey !== undefined && (direct === undefined || hasElse)) throw notIdempotentError()
+  const remaining = (): WriteCallOptions => until(context, options, deadlineMs)
   for (let attempt = 1; ; attempt++) {
-    const left = attempt === 1 ? options : until(context, options, deadlineMs)
     try {
       if (direct !== undefined) {
-        const response = await commitDirectly(router, direct, left)
+        const response = await commitDirectly(router, direct, attempt === 1 ? options : remaining())
         if (response.succeeded || !hasElse) return response
         direct = undefined
       }
-      return await new TxnAttempt(router, left).take(request)
+      return await new TxnAttempt(router, remaining).take(request)
     } catch (error) {
       const pauseMs = exponentialBackoffMs(attempt, 1, PAUSE_MS_MAX)
       const isLate = context.clock.nowMs() + pauseMs >= deadlineMs
@@ -88,12 +88,13 @@ function asFailed(error: unknown): TxnResponse {
 /** One optimistic attempt, with its cached reads and read set. */
 class TxnAttempt {
   readonly #router: Reader
-  readonly #options: CallOptions
+  /** Returns the options with the time that is left, so that the reads do not extend the commit's deadline. */
+  readonly #options: () => CallOptions
   readonly #known = new Map<Key, Found | undefined>()
   readonly #checks = new Map<Key, KvCheck>()
   readonly #ranges: KvRangeCheck[] = []
 
-  constructor(router: Reader, options: CallOptions) {
+  constructor(router: Reader, options: () => CallOptions) {
     this.#router = router
     this.#options = options
   }
@@ -120,7 +121,7 @@ class TxnAttempt {
   async #read(keys: readonly Key[]): Promise<void> {
     const unknown = [...new Set(keys)].filter((key) => !this.#known.has(key))
     if (unknown.length === 0) return
-    const found = await this.#router.getMany(unknown, { ...this.#options, consistency: 'linearizable' })
+    const found = await this.#router.getMany(unknown, { ...this.#options(), consistency: 'linearizable' })
     for (const [i, key] of unknown.entries()) this.#known.set(key, found[i])
   }
 
@@ -162,7 +163,7 @@ class TxnAttempt {
     while (next !== undefined && keys.length <= found.length) {
       const itemsMax = Math.min(found.length + 1 - keys.length, LIMITS.scanPageItemsMax)
       const range = { start: next, end, reverse: false, keysOnly: true, itemsMax, consistency: 'linearizable' } as const
-      const page = await this.#router.scan(range, this.#options)
+      const page = await this.#router.scan(range, this.#options())
       for (const { key, revision } of page.items) keys.push({ key, revision })
       next = page.next
     }
@@ -180,7 +181,7 @@ class TxnAttempt {
 
   async #send(request: CommitRequest, operations: readonly KvOperation[]): Promise<readonly KvOperationResult[]> {
     try {
-      return (await this.#router.commit(request, this.#options)).results
+      return (await this.#router.commit(request, this.#options())).results
     } catch (error) {
       if (!(error instanceof FlotillaError) || error.code !== 'PRECONDITION_FAILED') throw error
       // Translate the index, because the caller's operations include gets.

@@ -19,7 +19,7 @@
  */
 
 import { PLACEMENT_SHARD, type Shard, type ShardMap } from '../../shard-map/index.ts'
-import { assert } from '../base/index.ts'
+import { assert, PauseMeter } from '../base/index.ts'
 import { IdentityError, MapCache, type Reply, type Request } from '../protocol/index.ts'
 import type { LogStoreError } from '../storage/index.ts'
 import type { IncomingRequest, Lane, PeerAddress } from '../transport/index.ts'
@@ -94,6 +94,7 @@ export class Store implements RequestContext {
   readonly #stallGuard = new StallGuard(this)
   readonly #expiry = new Expiry(this)
   readonly #services: Services
+  readonly #pauses: PauseMeter
   readonly #sweeps = new SweepTimer(this, (nowMs) => {
     this.#services.sweep(nowMs)
     this.#maintenance.step(nowMs)
@@ -182,6 +183,7 @@ export class Store implements RequestContext {
       this.#services.handle(call, request),
     )
     this.readiness = this.#createReadiness()
+    this.#pauses = new PauseMeter(options.clock, () => options.transport.readBacklog())
     this.#services = this.#newServices()
     this.settings.follow(() => this.readiness.notify())
   }
@@ -214,6 +216,7 @@ export class Store implements RequestContext {
         this.#expiry,
         this.unfinished,
         this.revocationRecord,
+        this.#pauses,
       ],
       shutdown: [
         placement,
@@ -229,6 +232,7 @@ export class Store implements RequestContext {
         this.#expiry,
         this.#lifecycle,
         this.revocationRecord,
+        this.#pauses,
       ],
     })
   }
@@ -464,7 +468,8 @@ export class Store implements RequestContext {
   }
 
   onRequest(incoming: IncomingRequest): void {
-    const call = acceptRemoteCall(incoming, this.options.clock.nowMs(), this.options.memory)
+    const nowMs = this.options.clock.nowMs()
+    const call = acceptRemoteCall(incoming, nowMs, this.#pauses.pausedMs(nowMs), this.options.memory)
     if (call === undefined) return
     // Only the placement driver sends this request.
     if (call.request.kind === 'learn-settings') this.#heartbeats.onDriverPush(incoming.from)

@@ -30,6 +30,7 @@ import {
   EMPTY_BYTES,
   LIMITS,
   type Logger,
+  nextTurn,
   type Random,
   silentLogger,
   type Timer,
@@ -263,6 +264,12 @@ export class FrameTransport implements Transport {
     known.isWanted = true
     this.#maintainSoon()
     return true
+  }
+
+  async readBacklog(): Promise<void> {
+    // The broker answers a ping after the messages that it has queued. A wire without a broker has them ready.
+    await this.#wire(REQUEST).flush?.()
+    await nextTurn(this.#clock)
   }
 
   get isCongested(): boolean {

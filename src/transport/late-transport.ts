@@ -80,6 +80,10 @@ export class LateTransport implements Transport {
     return await this.#real?.isTaken(address)
   }
 
+  async readBacklog(): Promise<void> {
+    await this.#real?.readBacklog()
+  }
+
   get isCongested(): boolean {
     return this.#real?.isCongested ?? false
   }

@@ -170,6 +170,22 @@ export function frameHeader({ address, incarnation, session }: OutboxIdentity): 
   return [FRAME_VERSION, address, incarnation, session, 0, 0, 0]
 }
 
+/** Reduces the timeout of each request to its caller's remaining time, so that the time in the queue counts. */
+export function reduceTimeouts(
+  { values }: OutgoingFrame,
+  pending: { remainingMs(id: number, nowMs: number): number },
+  nowMs: number,
+): void {
+  for (let at = HEADER_VALUES; at < values.length; at += entryValues(values[at] as number)) {
+    const kindAt = values[at] === FRAGMENT_FIRST ? at + 1 : at
+    if (values[kindAt] !== REQUEST_ENTRY) continue
+    values[kindAt + 2] = Math.min(
+      values[kindAt + 2] as number,
+      pending.remainingMs(values[kindAt + 1] as number, nowMs),
+    )
+  }
+}
+
 /** Removes the messages that `keep` rejects and returns their cost in credit. */
 export function filterFrame(frame: OutgoingFrame, keep: KeepMessage): number {
   const { values } = frame

@@ -19,7 +19,7 @@ class Slot {
   /** The stream and frame number determine whether the request has been sent. */
   stream: Stream | undefined
   openedMs = 0
-  /** While the connection is congested, the request waits beyond its timeout, until this time. */
+  /** The caller's deadline. While the connection is congested, the request waits beyond its timeout, until this time. */
   latestMs = 0
   frameNumber = 0
 }
@@ -41,7 +41,7 @@ export class PendingRequests {
     const slot = this.#at(index)
     slot.done = done
     slot.openedMs = nowMs
-    slot.latestMs = nowMs + congestedTimeoutMs
+    slot.latestMs = nowMs + Math.max(timeoutMs, congestedTimeoutMs)
     this.#wheel.arm(index, nowMs, timeoutMs)
     return slot.generation * SLOTS + index
   }
@@ -56,6 +56,11 @@ export class PendingRequests {
   has(id: number): boolean {
     const slot = this.#slots[id % SLOTS]
     return slot !== undefined && slot.done !== undefined && slot.generation === Math.floor(id / SLOTS)
+  }
+
+  /** The whole milliseconds for which the caller of request `id` still waits. */
+  remainingMs(id: number, nowMs: number): number {
+    return this.has(id) ? Math.max(0, Math.ceil(this.#at(id % SLOTS).latestMs - nowMs)) : 0
   }
 
   /** Completes request `id`. Returns false if it has already completed. */

@@ -19,7 +19,14 @@ import {
 } from './frame.ts'
 import { GrantGate } from './grant-gate.ts'
 import { TRANSPORT_LIMITS } from './limits.ts'
-import { filterFrame, frameHeader, type Outbox, type OutboxIdentity, type OutgoingFrame } from './outbox.ts'
+import {
+  filterFrame,
+  frameHeader,
+  type Outbox,
+  type OutboxIdentity,
+  type OutgoingFrame,
+  reduceTimeouts,
+} from './outbox.ts'
 import type { Stream } from './peer.ts'
 import type { Peers } from './peers.ts'
 import type { PendingRequests } from './pending-requests.ts'
@@ -286,6 +293,7 @@ export class Sender {
 
   /** Completes a frame that has left the outbox, and returns `sent` for its header. */
   #pay(stream: Stream, frame: OutgoingFrame): number {
+    if (stream.channel === REQUEST) reduceTimeouts(frame, this.#pending, this.#clock.nowMs())
     if (this.watermark !== undefined) {
       frame.values.push(REPLY, WATERMARK_ID, this.watermark)
       frame.bytes += WATERMARK_COST

@@ -99,7 +99,8 @@ export interface Transport {
    * Queues a request for the next frame. `done` is called exactly once, asynchronously, with the response or the
    * failure. `timeoutMs` is clamped to 1..LIMITS.requestTimeoutMsMax and rounded up to 16 ms. Requests beyond
    * LIMITS.inflightRequestsMax are rejected. While the transport `isCongested`, the request waits for up to
-   * `congestedTimeoutMs` instead, because its response is probably on its way. The peer still sees `timeoutMs`.
+   * `congestedTimeoutMs` instead, because its response is probably on its way. The peer sees `timeoutMs`, or the
+   * time for which the caller still waits when the request leaves, if that is shorter.
    */
   request(
     to: PeerAddress,
@@ -108,6 +109,8 @@ export interface Transport {
     done: (response: Uint8Array | RequestFailure) => void,
     congestedTimeoutMs?: number,
   ): void
+  /** Resolves once the requests that have reached the broker are delivered, or the connection is lost. */
+  readBacklog(): Promise<void>
   /** Whether incoming messages wait at the broker for long, because the link is slower than their senders. */
   readonly isCongested: boolean
   /**

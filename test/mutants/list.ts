@@ -31,6 +31,7 @@ import { MEMBERSHIP_MUTANTS } from './membership-mutants.ts'
 import { MEMORY_MUTANTS } from './memory-mutants.ts'
 import type { Mutant } from './mutant.ts'
 import { ONCE_MUTANTS } from './once-mutants.ts'
+import { PAUSE_MUTANTS } from './pause-mutants.ts'
 import { PLACEMENT_MUTANTS } from './placement-mutants.ts'
 import { PROGRESS_MUTANTS } from './progress-mutants.ts'
 import { REBUILD_MUTANTS } from './rebuild-mutants.ts'
@@ -74,6 +75,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LOCK_MUTANTS,
   ...COLLECTION_MUTANTS,
   ...CLIENT_MUTANTS,
+  ...PAUSE_MUTANTS,
   ...EXTENDED_MUTANTS,
   ...ONCE_MUTANTS,
   ...TRANSACTION_MUTANTS,

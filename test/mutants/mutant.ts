@@ -40,6 +40,7 @@ export type Area =
   | 'load'
   | 'router'
   | 'watches'
+  | 'pauses'
   | 'checker'
   | 'formats and time'
   | 'locks'
@@ -211,6 +212,12 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   executor: ['test/executor/executor.test.ts', 'test/executor/containment.test.ts'],
   'machine modules': ['test/machine-modules/module-host.core.test.ts'],
   client: ['test/client', 'test/gateway/routes/calls/leader-hint.test.ts'],
+  pauses: [
+    'test/base/pause-meter.test.ts',
+    'test/gateway/http/pauses.test.ts',
+    'test/store/pauses.test.ts',
+    'test/transport/absence.test.ts',
+  ],
   checker: ['test/testing'],
   transactions: [
     'test/machine/kv/txn/participant.test.ts',

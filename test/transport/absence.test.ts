@@ -26,6 +26,20 @@ describe('absent peers', () => {
     assert.equal(a.isAbsent('b'), false)
   })
 
+  for (const [name, bytes] of Object.entries({ whole: 1, fragmented: 1_200_000 }))
+    it(`the time that a ${name} request was queued in a paused sender counts against its timeout`, () => {
+      const { clock, open } = world()
+      const [a, recorder] = [open('a'), new Recorder()]
+      open('b', recorder)
+      // Uses up the initial credit, so that the later requests are queued.
+      a.request('b', pattern(bytes === 1 ? 1 : 3_000_000), LONG_MS, () => {})
+      for (const timeoutMs of [10_000, 2_000]) a.request('b', pattern(bytes), timeoutMs, () => {})
+      clock.pause(3_000)
+      clock.advance(100)
+      const [patient = 0, expired = 0] = recorder.requests.slice(1).map(({ timeoutMs }) => timeoutMs)
+      assert.deepEqual([Math.ceil(patient / 100), expired], [70, 0])
+    })
+
   it('a long poll causes few wake-ups and still detects a dead peer quickly', () => {
     const { clock, hub, open } = world()
     const a = open('a')

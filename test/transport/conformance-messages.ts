@@ -150,15 +150,19 @@ export function messageRules(suite: Suite): void {
     const client = await suite.open('client-7', undefined, { role: 'client', incarnation: '' })
     const store = await suite.open('a', undefined, { incarnation: 'data-of-a' })
     await suite.open('b', b)
-    assertSameBytes(await ask(client, 'b', pattern(3), 1234), pattern(3), 'answer')
+    assertSameBytes(await ask(client, 'b', pattern(3), 20_000), pattern(3), 'answer')
     assertSameBytes(await ask(store, 'b', pattern(4), 10 ** 9), pattern(4), 'answer')
     assert.deepEqual(
-      b.requests.map(({ from, incarnation, timeoutMs }) => ({ from, incarnation, timeoutMs })),
+      b.requests.map(({ from, incarnation }) => ({ from, incarnation })),
       [
-        { from: 'client-7', incarnation: '', timeoutMs: 1234 },
-        { from: 'a', incarnation: 'data-of-a', timeoutMs: LIMITS.requestTimeoutMsMax },
+        { from: 'client-7', incarnation: '' },
+        { from: 'a', incarnation: 'data-of-a' },
       ],
     )
+    // The time in the sender's queue has been subtracted.
+    const [short = 0, long = 0] = b.requests.map(({ timeoutMs }) => timeoutMs)
+    assert(short > 0 && short <= 20_000, `the short timeout is ${short}`)
+    assert(long > 20_000 && long <= LIMITS.requestTimeoutMsMax, `the long timeout is ${long}`)
   })
 
   suite.test('a large turn is split into ordered frames within the size limit', async () => {

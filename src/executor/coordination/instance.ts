@@ -4,7 +4,7 @@ import { exponentialBackoffMs, type Logger, Reservation } from '../../base/index
 import { abandonOf, type Operation } from '../../protocol/coordination/index.ts'
 import type { ErrorValue, ExecuteRequest, FlotillaError, Outcome } from '../../protocol/index.ts'
 import type { Router, Watch } from '../../router/index.ts'
-import { Command } from '../command.ts'
+import { Command, failLate } from '../command.ts'
 import type { ExecutorContext } from '../group.ts'
 import { asFlotillaError } from '../machine-host.ts'
 import { Draft } from './draft.ts'
@@ -214,7 +214,7 @@ export class Instance {
     let revisions: Map<Key, number> | undefined
     try {
       await round.evaluate(queued)
-      revisions = await round.commit(this.#key)
+      if (!failLate(round.applied, this.#context.clock.nowMs())) revisions = await round.commit(this.#key)
       if (revisions !== undefined) this.#deliver(round, revisions)
       this.#needsRound ||= round.hasMore || revisions === undefined
       this.#conflicts = 0

@@ -44,7 +44,8 @@ export class CollectionClient {
     this.#cached.set(cacheKey, collection)
     if (this.#cached.size > CACHED_MAX) this.#cached.delete(present(this.#cached.keys().next().value, 'a cached key'))
     const caller = { exchange, access, cluster, cacheKey, bodyBytes: exchange.memory.bytes }
-    const timeout = Math.min(exchange.remainingMs, LIMITS.requestTimeoutMsMax)
+    // The client rejects a timeout of 0. Each of its calls is limited to the exchange's remaining time.
+    const timeout = Math.max(1, Math.min(exchange.remainingMs, LIMITS.requestTimeoutMsMax))
     return this.#callers.run(caller, work, collection, { timeout, signal: abortSignalOf(exchange.signal) })
   }
 

@@ -80,6 +80,8 @@ export class Exchange implements BodySink, CallWitness {
   readonly method: string
   readonly requestId: string
   readonly startedMs: number
+  /** The pause of this process for which the request may have waited before `startedMs`; see `pauses.ts`. */
+  pausedMs: number
   /** The parent span for work done by this request. */
   readonly span: RequestSpan | undefined
   /** The route template, for metrics. */
@@ -141,6 +143,7 @@ export class Exchange implements BodySink, CallWitness {
     this.target = parseTarget(adapter.url)
     this.method = adapter.method
     this.startedMs = services.clock.nowMs()
+    this.pausedMs = services.pauses.pausedMs(this.startedMs)
     this.deadlineMs = this.startedMs + services.limits.requestTimeoutMs
     const { headers } = adapter
     const ownId = headers['request-id']
@@ -213,9 +216,9 @@ export class Exchange implements BodySink, CallWitness {
     return this.#query
   }
 
-  /** Milliseconds until the deadline, at least one: the router counts from now. */
+  /** Milliseconds until the deadline. With 0, the router sends nothing. */
   get remainingMs(): number {
-    return Math.max(1, this.deadlineMs - this.services.clock.nowMs())
+    return Math.max(0, this.deadlineMs - this.services.clock.nowMs())
   }
 
   /** Aborted on disconnect or completion. For multi-step work, not single-key requests. */

@@ -6,10 +6,11 @@
  * 2. The client's release, from `Flotilla-Release`, and the deadline, from `Flotilla-Timeout-Ms`.
  *
  * Before the handler:
- * 3. Authentication and the route's role (`authentication.ts`).
- * 4. The cluster identity, from `Flotilla-Cluster`.
- * 5. Admission of data requests (`admission.ts`), which uses the token's rate and so must follow authentication.
- * 6. The names of the query parameters.
+ * 3. Writes that have waited for a pause of this process (`http/pauses.ts`).
+ * 4. Authentication and the route's role (`authentication.ts`).
+ * 5. The cluster identity, from `Flotilla-Cluster`.
+ * 6. Admission of data requests (`admission.ts`), which uses the token's rate and so must follow authentication.
+ * 7. The names of the query parameters.
  */
 
 import { isUnsupportedRelease } from '../../base/index.ts'
@@ -17,6 +18,7 @@ import { releaseIn } from '../../protocol/calls/index.ts'
 import { clientTooOld, clusterReplaced, FlotillaError } from '../../protocol/index.ts'
 import { invalidArgument, rejection } from '../failures.ts'
 import type { Exchange } from '../http/exchange.ts'
+import { dropLateWrite } from '../http/pauses.ts'
 import { parseTimeoutMs } from '../http/request-headers.ts'
 import type { RouteDefinition } from '../openapi/route-definition.ts'
 import type { Services } from '../services.ts'
@@ -42,7 +44,13 @@ export function createMiddleware(
 ): Middleware {
   return {
     beforeRouting: origins === undefined ? [releaseCheck, deadline] : [cors(origins), releaseCheck, deadline],
-    beforeHandler: [authentication.check, clusterCheck(isReady), admission(services.clock, limiter), checkQueryNames],
+    beforeHandler: [
+      dropLateWrite,
+      authentication.check,
+      clusterCheck(isReady),
+      admission(services.clock, limiter),
+      checkQueryNames,
+    ],
   }
 }
 

@@ -7,6 +7,7 @@ import {
   type Reply,
   type Request,
   storedBytesOf,
+  timeout,
 } from '../../protocol/index.ts'
 import type { IncomingRequest } from '../../transport/index.ts'
 import { deferredForMemory, responseTooLarge } from './errors.ts'
@@ -91,8 +92,8 @@ export class RemoteCall extends CallState implements Call {
   readonly #incoming: IncomingRequest
   readonly #memory: MemoryBudget
 
-  constructor(request: Request, incoming: IncomingRequest, arrivedMs: number, memory: MemoryBudget) {
-    super(request, arrivedMs, incoming.timeoutMs)
+  constructor(request: Request, incoming: IncomingRequest, arrivedMs: number, timeoutMs: number, memory: MemoryBudget) {
+    super(request, arrivedMs, timeoutMs)
     this.#incoming = incoming
     this.#memory = memory
   }
@@ -117,27 +118,33 @@ export class RemoteCall extends CallState implements Call {
   }
 }
 
-/** Decodes an incoming request. If it is malformed, responds with an error and returns undefined. */
+/** The requests that change data or settings. The others are harmless when they are late. */
+const CHANGES: ReadonlySet<Request['kind']> = new Set(['write', 'execute', 'operate'])
+
+/**
+ * Decodes an incoming request. If it is malformed, or a change whose timeout has passed, responds with an error and
+ * returns undefined. The request may have waited for a pause of `pausedMs`; a router that still has time retries it.
+ */
 export function acceptRemoteCall(
   incoming: IncomingRequest,
   nowMs: number,
+  pausedMs: number,
   memory: MemoryBudget,
 ): RemoteCall | undefined {
   const request = decodeRequest(incoming.body)
-  if (request.ok) return new RemoteCall(request.value, incoming, nowMs, memory)
-  incoming.reply(
-    encodeReply({
-      kind: 'error',
-      error: {
-        code: 'INVALID_ARGUMENT',
-        message: `the request cannot be read: ${request.error.message}`,
-        ...(request.error.reason === undefined ? {} : { reason: request.error.reason }),
-        outcome: 'none',
-        retryable: false,
-      },
-    }),
-  )
-  return undefined
+  if (!request.ok) {
+    const { message, reason } = request.error
+    const error = { code: 'INVALID_ARGUMENT', message: `the request cannot be read: ${message}` } as const
+    return reject(incoming, { ...error, ...(reason && { reason }), outcome: 'none', retryable: false })
+  }
+  const isChange = CHANGES.has(request.value.kind)
+  const timeoutMs = incoming.timeoutMs - (isChange ? pausedMs : 0)
+  if (isChange && timeoutMs <= 0) return reject(incoming, timeout('the request reached the store too late', 'none'))
+  return new RemoteCall(request.value, incoming, nowMs, timeoutMs, memory)
+}
+
+function reject(incoming: IncomingRequest, error: ErrorValue): undefined {
+  incoming.reply(encodeReply({ kind: 'error', error }))
 }
 
 export function respondWithError(call: Call, error: ErrorValue): void {

@@ -464,6 +464,7 @@ export class Loop {
         this.#options.time,
         this.#logWrite,
         this.contention,
+        this.#nowMs,
       )
     const readsWait = !beginReads(replica, this.liveness, this.#rounds, this.#nowMs)
     if (replica.raft.hasReady()) this.#handleReady(replica, replica.raft.ready())

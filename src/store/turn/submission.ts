@@ -3,7 +3,7 @@ import { assert, type ClusterTime, LIMITS, present } from '../../base/index.ts'
 import { encodeKvCommand, withLargerSlice, withReadLimit, withTouchRevision } from '../../machine/index.ts'
 import type { ContentionManager } from '../contention/contention-manager.ts'
 import { type Call, type LogWrite, respondWithError } from '../replica/call.ts'
-import { notLeader, overloaded, staleEpoch, timeUnknown } from '../replica/errors.ts'
+import { deadlinePassed, notLeader, overloaded, staleEpoch, timeUnknown } from '../replica/errors.ts'
 import { type Replica, unloggedWriteReply } from '../replica/replica.ts'
 import type { WriteBarrier } from '../replica/write-barrier.ts'
 import { inTurns } from './admission.ts'
@@ -27,6 +27,7 @@ export function proposeWrites(
   time: ClusterTime,
   logWrite: LogWrite,
   contention: ContentionManager,
+  nowMs: number,
 ): number {
   if (!replica.writes.hasQueued) return 0
   const calls: Call[] = []
@@ -37,6 +38,11 @@ export function proposeWrites(
     assert(call.request.kind === 'write', 'the write queue must contain only writes')
     if (call.request.rangeEpoch !== replica.shard.epoch.range) {
       respondWithError(call, staleEpoch(replica.group, replica.successors))
+      continue
+    }
+    // After a pause, a turn can precede the sweep that fails overdue writes.
+    if (call.deadlineMs <= nowMs) {
+      respondWithError(call, deadlinePassed(replica.group, 'none'))
       continue
     }
     const { command: requested, withPlace } = call.request

@@ -202,7 +202,7 @@ function stampedBy(time: { low: () => number | undefined; high: () => number | u
     resubmit: () => assert.fail(),
     proposeSoon: () => assert.fail(),
   })
-  proposeWrites(replica, {} as TracedWrites, time, { startedMs: undefined, durableMs: undefined }, contention)
+  proposeWrites(replica, {} as TracedWrites, time, { startedMs: undefined, durableMs: undefined }, contention, 0)
   return { commands: commands.map((each) => decodeKvCommand(each)), replies }
 }
 

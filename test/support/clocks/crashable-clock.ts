@@ -4,9 +4,11 @@ import { systemClock } from '../../../src/system/adapters.ts'
 
 export class CrashableClock implements Clock {
   isDead = false
+  /** Added to the monotonic time. To the store, an increase looks like a pause. */
+  skippedMs = 0
 
   nowMs(): number {
-    return systemClock.nowMs()
+    return systemClock.nowMs() + this.skippedMs
   }
 
   wallMs(): number {

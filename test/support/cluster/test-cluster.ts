@@ -338,6 +338,12 @@ export class TestCluster {
     })
   }
 
+  /** Makes a store's clock jump, as if its process had just been paused. The other clocks are unaffected. */
+  skipTime(id: string, durationMs: number): void {
+    const { clock } = this.#machines.get(id)?.running ?? assert.fail(`${id} is not running`)
+    clock.skippedMs += durationMs
+  }
+
   async restart(id: string): Promise<void> {
     this.crash(id)
     await this.start(id)

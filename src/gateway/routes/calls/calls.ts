@@ -86,6 +86,7 @@ async function runCalls(
     const adapter = new CallAdapter(results, results.calls.length, call)
     const child = new Exchange(exchange.services, set, adapter)
     child.deadlineMs = exchange.startedMs + call[2]
+    child.pausedMs = exchange.pausedMs
     // The calls take over the reservation. If the list kept it, calls that wait for memory could wait for their list.
     set.memory.charge(child.memory, bodyCost(adapter.body.length, child.target.kind === 'path'))
     results.add(child)

@@ -1,0 +1,62 @@
+/**
+ * Keeps a gateway that was paused from starting a write whose caller has given up; see `PauseMeter`. A write that may
+ * have waited for a pause is dropped if its connection has closed. Otherwise the pause counts against its timeout.
+ *
+ * The arrival time within the pause is unknown, so a caller can still be waiting for a write that has expired. It
+ * receives OVERLOADED, which the clients retry. A late read is harmless, and is served.
+ */
+import type { EventEmitter } from 'node:events'
+import { type Clock, nextTurn, PauseMeter } from '../../base/index.ts'
+import { CALLS_PATH } from '../../protocol/calls/index.ts'
+import { rejection } from '../failures.ts'
+import type { RouteDefinition } from '../openapi/route-definition.ts'
+import type { Exchange } from './exchange.ts'
+
+/**
+ * Spares the short timeouts in an ordinary pause. With the meter's error, it is less than the second for which a client
+ * waits beyond its timeout.
+ */
+const UNCOUNTED_MS = 500
+/** The turns in which an accepted connection delivers its request, or a request is followed by its connection's end. */
+const READ_TURNS = 3
+/** Node accepts one connection per turn, and its backlog holds 511. */
+const BACKLOG_TURNS_MAX = 512 + READ_TURNS
+
+export class GatewayPauses extends PauseMeter {
+  /** The gateway's own server, and those of the application in which it is mounted. */
+  readonly servers: Set<EventEmitter>
+
+  constructor(clock: Clock) {
+    const servers = new Set<EventEmitter>()
+    super(clock, () => readBacklog(clock, [...servers]))
+    this.servers = servers
+  }
+}
+
+async function readBacklog(clock: Clock, servers: readonly EventEmitter[]): Promise<void> {
+  let quietTurns = 0
+  const onConnection = (): void => {
+    quietTurns = 0
+  }
+  for (const server of servers) server.on('connection', onConnection)
+  for (let turn = 0; turn < BACKLOG_TURNS_MAX && quietTurns++ < READ_TURNS; turn++) await nextTurn(clock)
+  for (const server of servers) server.off('connection', onConnection)
+}
+
+/** A middleware step. The calls of a list are checked individually. */
+export function dropLateWrite(exchange: Exchange, { method, path }: RouteDefinition): boolean | Promise<boolean> {
+  if (exchange.pausedMs === 0 || method === 'GET' || method === 'HEAD' || path === CALLS_PATH) return true
+  const countedMs = exchange.pausedMs - UNCOUNTED_MS
+  if (countedMs > 0) {
+    exchange.deadlineMs -= countedMs
+    if (exchange.remainingMs === 0)
+      throw rejection('OVERLOADED', "the gateway was paused for longer than the request's timeout", 'Send it again.')
+  }
+  return isCallerWaiting(exchange)
+}
+
+async function isCallerWaiting(exchange: Exchange): Promise<boolean> {
+  for (let turn = 0; turn < READ_TURNS; turn++) await nextTurn(exchange.services.clock)
+  if (exchange.isAbandoned || exchange.adapter.socket?.readableEnded === true) exchange.abandon()
+  return exchange.phase !== 'done'
+}
