@@ -19,8 +19,8 @@ jobs:
       matrix:
         tool: [sim, fuzz, chaos]
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-node@v4
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
         with:
           node-version: 26
       - run: sudo apt-get update && sudo apt-get install -y nats-server
@@ -34,8 +34,8 @@ jobs:
       matrix:
         engine: [classic-level, rocksdb]
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-node@v4
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
         with:
           node-version: 26
       - run: sudo apt-get update && sudo apt-get install -y nats-server
