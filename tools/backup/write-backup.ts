@@ -33,7 +33,7 @@
 
 import { type Clock, RELEASE, sleep } from '../../src/base/index.ts'
 import type { SnapshotDocument } from '../../src/gateway/documents/index.ts'
-import { CliError, EXIT, type Session, write } from '../cli/index.ts'
+import { CliError, EXIT, printable, type Session, write } from '../cli/index.ts'
 import { estimateBytes } from '../cli/shard-ranges.ts'
 import { clusterIdsWithRetries, isReplaced } from '../transfer/identity.ts'
 import { closeSnapshot, isSnapshotLost, takeBackupSnapshot } from '../transfer/snapshot.ts'
@@ -141,7 +141,7 @@ export async function writeBackup(session: Session, options: BackupOptions, scop
       if (error instanceof UnusableBase) {
         await warn(`${error.message}; this backup will be a full one`)
         isIncremental = false
-      } else await warn('the snapshot was lost; restarting the backup')
+      } else await warn(`the snapshot was lost (${printable(error.code)}: ${error.message}); restarting the backup`)
       await discard(session, place)
     } finally {
       await place.lease.vacate()
@@ -177,7 +177,7 @@ async function discard(session: Session, { backup, lease, state }: BackupInProgr
 }
 
 /** A store that stays down never reports that it has lost its part of a snapshot. Reads time out instead. */
-function isSnapshotUnreadable(error: unknown): boolean {
+function isSnapshotUnreadable(error: unknown): error is CliError {
   if (!(error instanceof CliError) || error instanceof StorageError) return false
   return isSnapshotLost(error) || error.exitCode === EXIT.unavailable
 }

@@ -208,6 +208,7 @@ test('a backup that runs out of space', async (t) => {
     const folder = temporaryDirectory(t)
     const proxy = await startProxy(t, source, (url) => url.includes('/chunk') && LOST)
     const failed = await run(['-e', proxy.url, 'backup', folder])
+    assert.match(failed.stderr, /^warning: .*SNAPSHOT_LOST.*restarting/m)
     assert.match(failed.stderr, /^error: SNAPSHOT_LOST/m)
     assert.deepEqual(readdirSync(folder), [])
   })
