@@ -254,6 +254,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   backup: [
     'test/tools/backup/lease.test.ts',
     'test/tools/backup/storage/s3-storage.test.ts',
+    'test/tools/backup/storage/s3-responses.core.test.ts',
     'test/tools/backup/restore/restore-backup.core.test.ts',
     'test/tools/backup/restore/jobs.core.test.ts',
     'test/tools/backup/log/log.core.test.ts',

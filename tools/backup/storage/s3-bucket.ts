@@ -2,6 +2,7 @@
 import { S3, type S3ClientConfig } from '@aws-sdk/client-s3'
 import { type Context, EXIT, printable, UsageError } from '../../cli/index.ts'
 import { withRetries } from '../../cli/retry.ts'
+import { ForeignResponse, rejectForeignResponses } from './s3-responses.ts'
 import { StorageError } from './storage.ts'
 
 const CONNECT_MS = 5_000
@@ -9,10 +10,11 @@ const CONNECT_MS = 5_000
 const IDLE_MS = 20_000
 const CREDENTIALS_HINT = 'check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, and the bucket policy'
 const ENDPOINT_HINT = 'check that the bucket exists, and the values of AWS_ENDPOINT_URL and AWS_REGION'
+const PROXY_HINT = 'check AWS_ENDPOINT_URL, and any proxy before the server'
 const EXPIRED_CREDENTIALS = ['ExpiredToken', 'ExpiredTokenException', 'TokenRefreshRequired']
 const TRANSIENT_ERRORS = ['RequestTimeout', 'BadDigest', 'NoSuchUpload']
 
-interface S3Object {
+export interface S3Object {
   readonly Bucket: string
   readonly Key: string
 }
@@ -34,7 +36,7 @@ export class S3Bucket {
     this.name = name
     this.#context = context
     this.#config = configOf(context.env)
-    this.#client = new S3(this.#config)
+    this.#client = rejectForeignResponses(new S3(this.#config))
   }
 
   /** Runs an idempotent request with retries. Rejects with StorageError. */
@@ -50,7 +52,9 @@ export class S3Bucket {
           EXPIRED_CREDENTIALS.includes(error.name) || (this.#hasSucceeded && error.name === 'CredentialsProviderError')
         // A client caches credentials that state no expiry time indefinitely. Its successor shares its connections.
         if (needsCredentials && client === this.#client)
-          this.#client = new S3({ ...this.#config, requestHandler: client.config.requestHandler })
+          this.#client = rejectForeignResponses(
+            new S3({ ...this.#config, requestHandler: client.config.requestHandler }),
+          )
         throw storageError(`s3://${this.name}/${key} cannot be ${action}`, error, needsCredentials)
       })
       this.#hasSucceeded = true
@@ -69,7 +73,7 @@ export class S3Bucket {
 
 /** A rejection handler for requests whose object or upload may not exist. A missing bucket remains an error. */
 export function ignoreMissing(error: Error): undefined {
-  if (!['NoSuchKey', 'NotFound', 'NoSuchUpload'].includes(error.name)) throw error
+  if (!['NoSuchKey', 'NoSuchUpload'].includes(error.name)) throw error
   return undefined
 }
 
@@ -108,11 +112,13 @@ function configOf(env: Context['env']): S3ClientConfig & { readonly ignoreCache:
 
 function storageError(
   what: string,
-  { name, message, code, $metadata }: Error & { code?: string; $metadata?: { httpStatusCode?: number } },
+  error: Error & { code?: string; $metadata?: { httpStatusCode?: number } },
   needsCredentials: boolean,
 ): StorageError {
+  const { name, message, code, $metadata } = error
   const status = $metadata?.httpStatusCode
   const text = `${what}: ${printable(message || code || name)}${status === undefined ? '' : ` (HTTP ${status})`}`
+  if (error instanceof ForeignResponse) return new StorageError(EXIT.unavailable, 'UNAVAILABLE', text, [], PROXY_HINT)
   if (needsCredentials) return new StaleCredentials(EXIT.unavailable, 'UNAVAILABLE', text, [], CREDENTIALS_HINT)
   if (status === 507 || name.endsWith('QuotaExceeded')) return new StorageError(EXIT.unavailable, 'DISK_FULL', text)
   if (status === 403) return new AccessDenied(EXIT.failed, 'PERMISSION_DENIED', text, [], CREDENTIALS_HINT)

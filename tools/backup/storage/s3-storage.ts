@@ -1,8 +1,10 @@
 import { hash, randomBytes } from 'node:crypto'
 import path from 'node:path'
-import type { CompletedPart, ListObjectsOutput, PutObjectRequest } from '@aws-sdk/client-s3'
+import type { CompletedPart, ListObjectsOutput, PutObjectRequest, S3 } from '@aws-sdk/client-s3'
+import { present } from '../../../src/base/index.ts'
 import { EXIT } from '../../cli/index.ts'
-import { AccessDenied, ignoreMissing, isRetryable, type S3Bucket } from './s3-bucket.ts'
+import { AccessDenied, ignoreMissing, isRetryable, type S3Bucket, type S3Object } from './s3-bucket.ts'
+import { ForeignResponse, provesContent } from './s3-responses.ts'
 import { isSameContent, type Storage, StorageError, type StoredFile, type Upload } from './storage.ts'
 
 /** All parts but the last have exactly this size, which some servers require. */
@@ -10,8 +12,8 @@ const PART_BYTES = 8 * 1024 * 1024
 
 interface StoredObject {
   readonly content: Buffer
-  readonly etag: string | undefined
-  readonly modifiedMs: number | undefined
+  readonly etag: string
+  readonly modifiedMs: number
 }
 
 type Page = Pick<ListObjectsOutput, 'Contents' | 'CommonPrefixes' | 'IsTruncated'>
@@ -37,7 +39,7 @@ async function listKeys(bucket: S3Bucket, prefix: string, delimiter?: string): P
   if (keys !== undefined) return keys
   const message = `s3://${bucket.name}/${prefix} cannot be listed: the server truncates the listing and does not continue it`
   const hint = 'the server, and any proxy before it, must support continuation tokens or markers'
-  throw new StorageError(EXIT.failed, 'INVALID_ARGUMENT', message, [], hint)
+  throw new StorageError(EXIT.unavailable, 'UNAVAILABLE', message, [], hint)
 }
 
 /** Returns undefined if a truncated page has no new cursor. */
@@ -63,6 +65,13 @@ function keysOf({ Contents = [], CommonPrefixes = [] }: Page): string[] {
 
 function compareUtf8(one: string, other: string): number {
   return Buffer.compare(Buffer.from(one), Buffer.from(other))
+}
+
+/** Returns undefined if the object does not exist. A response to HEAD would be no different from a web server's. */
+async function listedBytes(s3: S3, { Bucket, Key }: S3Object): Promise<number | undefined> {
+  // A key sorts before all others that begin with it, so it is on the first page.
+  const { Contents = [] } = await s3.listObjectsV2({ Bucket, Prefix: Key, Delimiter: '/' })
+  return Contents.find((entry) => entry.Key === Key)?.Size
 }
 
 /** Streams a file to S3 as a multipart upload. It buffers one part, and retries each part separately. */
@@ -96,11 +105,13 @@ class S3Upload implements Upload {
     else {
       await this.#sendPart()
       const upload = { UploadId: this.#id, MultipartUpload: { Parts: this.#parts } }
-      await this.#bucket.request('written', this.#key, async (s3, object) => {
-        const completed = await s3.completeMultipartUpload({ ...object, ...upload }).catch(ignoreMissing)
-        // After a lost reply, the upload no longer exists, but the object does.
-        if (completed === undefined) await s3.headObject(object)
-      })
+      await this.#bucket.request('written', this.#key, (s3, object) =>
+        s3.completeMultipartUpload({ ...object, ...upload }).catch(async (error: Error) => {
+          ignoreMissing(error)
+          // After a lost reply, the upload no longer exists, but the object does.
+          if ((await listedBytes(s3, object)) === undefined) throw error
+        }),
+      )
     }
     return path.posix.basename(this.#key)
   }
@@ -212,7 +223,7 @@ export class S3Storage implements Storage {
     return files.map(({ name }) => name).filter((name) => !present.has(this.#key(name)))
   }
 
-  /** A response to HEAD has no error code, so it would not reveal an expired token. */
+  /** A response to HEAD has no error code, so it would reveal neither an expired token nor a proxy's 404. */
   async modifiedMs(name: string): Promise<number | undefined> {
     return (await this.#get(name))?.modifiedMs
   }
@@ -293,9 +304,14 @@ export class S3Storage implements Storage {
   #download(key: string): Promise<StoredObject | undefined> {
     return this.#bucket.request('read', key, async (s3, object) => {
       const response = await s3.getObject(object).catch(ignoreMissing)
-      const bytes = await response?.Body?.transformToByteArray()
-      const content = bytes && Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-      return content && { content, etag: response?.ETag, modifiedMs: response?.LastModified?.getTime() }
+      if (response === undefined) return undefined
+      const { Body, ETag, LastModified, $metadata } = response
+      const bytes = await present(Body, 'the body of an object').transformToByteArray()
+      const content = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+      if (ETag === undefined || LastModified === undefined) throw new ForeignResponse($metadata.httpStatusCode)
+      if (!provesContent(response, content) && (await listedBytes(s3, object)) !== content.length)
+        throw new ForeignResponse($metadata.httpStatusCode)
+      return { content, etag: ETag, modifiedMs: LastModified.getTime() }
     })
   }
 }

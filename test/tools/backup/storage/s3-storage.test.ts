@@ -28,8 +28,8 @@ test('a truncated listing continues by token or marker, or fails', async (t) => 
     for (const name of ['a/1', 'b', 'c', 'd/1', 'd/2', 'e'])
       s3.objects.set(`prod/${name}`, { body: Buffer.of(), modifiedMs: 0 })
     if (paging.startsWith('ignored')) {
-      await assert.rejects(storage.list(), { exitCode: EXIT.failed })
-      await assert.rejects(storage.removeAll(), { exitCode: EXIT.failed })
+      await assert.rejects(storage.list(), { exitCode: EXIT.unavailable })
+      await assert.rejects(storage.removeAll(), { exitCode: EXIT.unavailable })
     } else {
       assert.deepEqual(await storage.list(), ['a', 'b', 'c', 'd', 'e'])
       await storage.removeAll()
