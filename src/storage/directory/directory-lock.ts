@@ -28,6 +28,8 @@ const LOCK_PATTERN = /^lock\.(\d{6,15})$/
 const RACES_MAX = 10
 /** Where the engines keep their own locks, which a holder without the kernel lock has. */
 const ENGINES = ['level', 'rocks']
+/** The errors of `link` on file systems without hard links. Android reports EACCES, and Windows EISDIR. */
+const NO_HARD_LINKS = new Set(['EPERM', 'ENOTSUP', 'ENOSYS', 'EMLINK', 'EACCES', 'EISDIR'])
 
 export class DirectoryLock {
   readonly file: LockFile
@@ -38,7 +40,10 @@ export class DirectoryLock {
     this.#kernelLock = kernelLock
   }
 
-  /** Rejects with STORE_LOCKED, naming the holder, or with a `DataStoreError` or file system error. */
+  /**
+   * Rejects with STORE_LOCKED, naming the holder, with IO_ERROR if the file system has no hard links, or with a
+   * `DataStoreError` or file system error.
+   */
   static async take(root: string): Promise<DirectoryLock> {
     // Use the real path, because this process must not open the lock database twice under different names.
     const kernelLock = await KernelLock.take(path.join(fs.realpathSync(root), KERNEL_LOCK))
@@ -154,9 +159,13 @@ function createLock(root: string, generation: number, holder: LockHolder): boole
     fs.linkSync(draft, path.join(root, lockName(generation)))
     return true
   } catch (error) {
+    const { code = '' } = error as NodeJS.ErrnoException
     // Another process won the race.
-    if ((error as NodeJS.ErrnoException).code === 'EEXIST') return false
-    throw error
+    if (code === 'EEXIST') return false
+    // The draft was just written beside the lock, so the directory's permissions are not the cause.
+    if (!NO_HARD_LINKS.has(code)) throw error
+    const message = `cannot use ${root} (${code}): its file system must support hard links. Choose a directory on one that does, such as ext4 or XFS`
+    throw new LogStoreError('IO_ERROR', message, { cause: error })
   } finally {
     removeIfPresent(draft)
   }

@@ -55,6 +55,19 @@ test('without /proc, a reused pid does not keep a directory locked, even if the 
   assert(!fs.existsSync(file))
 })
 
+test('a file system without hard links is named as the cause, and the failure leaves the directory unlocked', async (t) => {
+  const root = temporaryDirectory()
+  for (const code of ['EPERM', 'ENOTSUP', 'ENOSYS']) {
+    const link = t.mock.method(fs, 'linkSync', () => {
+      throw Object.assign(new Error('link failed'), { code })
+    })
+    await assert.rejects(DirectoryLock.take(root), { code: 'IO_ERROR', message: /must support hard links/ })
+    link.mock.restore()
+  }
+  assert.deepEqual(fs.readdirSync(root), ['lock'])
+  await (await DirectoryLock.take(root)).release()
+})
+
 test('of 50 simultaneous opens in one process, one succeeds', async () => {
   const root = temporaryDirectory()
   const results = await Promise.allSettled(Array.from({ length: 50 }, () => DirectoryLock.take(root)))
