@@ -15,7 +15,7 @@ import { FlotillaError } from '../../protocol/index.ts'
 import { uniqueName } from '../../system/index.ts'
 import { type Bounds, type KeyRange, KeySpace, withoutEmptyBounds } from './key-space.ts'
 import { toLevelError } from './level-error.ts'
-import { RecordIterator } from './record-iterator.ts'
+import { asBuffer, RecordIterator } from './record-iterator.ts'
 
 /** Present in every LevelDB directory. A store keeps its own engine in a subdirectory. */
 const LEVELDB_FILE = 'CURRENT'
@@ -165,7 +165,8 @@ export class FlotillaLevel<KDefault = string, VDefault = string> extends Abstrac
     const isDirectory = typeof place === 'string'
     super(
       {
-        encodings: { view: true },
+        // From a view, abstract-level decodes text with a `TextDecoder` that drops a leading U+FEFF.
+        encodings: { buffer: true },
         implicitSnapshots: snapshots !== false,
         explicitSnapshots: false,
         has: true,
@@ -209,14 +210,16 @@ export class FlotillaLevel<KDefault = string, VDefault = string> extends Abstrac
   }
 
   /** @internal */
-  _get(key: Uint8Array): Promise<Uint8Array | undefined> {
-    return this.#run((client) => client.get(this.#keys.stored(key)))
+  async _get(key: Uint8Array): Promise<Uint8Array | undefined> {
+    const value = await this.#run((client) => client.get(this.#keys.stored(key)))
+    return value && asBuffer(value)
   }
 
   /** @internal */
-  _getMany(keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]> {
+  async _getMany(keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]> {
     const stored = keys.map((key) => this.#keys.stored(key))
-    return this.#run((client) => getAll(client, stored))
+    const values = await this.#run((client) => getAll(client, stored))
+    return values.map((value) => value && asBuffer(value))
   }
 
   /** @internal */

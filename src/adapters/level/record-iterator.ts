@@ -99,7 +99,8 @@ export class RecordIterator<Database> extends AbstractIterator<Database, Uint8Ar
       }
       const next = await this.#records.next()
       if (next.done === true || ++this.#returned >= this.limit) await this.#release()
-      return next.done === true ? undefined : [this.#source.keys.shown(next.value.key), next.value.value]
+      if (next.done === true) return undefined
+      return [asBuffer(this.#source.keys.shown(next.value.key)), asBuffer(next.value.value)]
     } catch (error) {
       throw toLevelError(error)
     }
@@ -179,6 +180,11 @@ export class RecordIterator<Database> extends AbstractIterator<Database, Uint8Ar
     if (last === undefined || count < first || limit === first) return
     yield* readable.scan({ ...options, ...rangeBeyond(range, last, this.#reverse), limit: limit - first })
   }
+}
+
+/** The form in which abstract-level expects keys and values. It copies nothing. */
+export function asBuffer(bytes: Uint8Array): Uint8Array {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
 }
 
 /** Retries while all snapshot slots are in use. */

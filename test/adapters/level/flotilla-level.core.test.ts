@@ -35,6 +35,16 @@ async function refuses(call: Promise<unknown>, code: string, cause: string): Pro
   })
 }
 
+it('keeps a leading U+FEFF of keys and values, also in a sublevel', async () => {
+  const root = new FlotillaLevel(client, { prefix: 'marks/' })
+  for (const db of [root, root.sublevel('sub')] as FlotillaLevel[]) {
+    await db.put('\ufeffkey', '\ufeffvalue')
+    assert.equal(await db.get('\ufeffkey'), '\ufeffvalue')
+    assert.deepEqual(await db.getMany(['\ufeffkey', 'key']), ['\ufeffvalue', undefined])
+    assert.deepEqual(await db.iterator({ gte: 'a' }).all(), [['\ufeffkey', '\ufeffvalue']])
+  }
+})
+
 describe('limits', () => {
   it('are reported with abstract-level codes', async () => {
     const db = new FlotillaLevel(client, { prefix: 'limits/' })
