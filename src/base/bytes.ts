@@ -1,6 +1,7 @@
 /** Comparison and text conversion of byte strings. Keys are always ordered as unsigned bytes. */
 const encoder = new TextEncoder()
 const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+const lossyDecoder = new TextDecoder('utf-8', { ignoreBOM: true })
 /** This file is also bundled for browsers, which have no Buffer. A polyfill lacks `latin1Slice`. */
 const nativeSlice = (globalThis.Buffer as BufferConstructor | undefined)?.prototype.latin1Slice
 /** Works on any Uint8Array. Wrapping it in a Buffer first would cost more than the conversion. */
@@ -39,6 +40,11 @@ export function utf8Decode(bytes: Uint8Array): string | undefined {
     // A fatal decoder throws only for malformed input.
     return undefined
   }
+}
+
+/** Replaces invalid bytes with U+FFFD. Unlike a default `TextDecoder`, it keeps a leading U+FEFF. */
+export function utf8DecodeLossy(bytes: Uint8Array): string {
+  return lossyDecoder.decode(bytes)
 }
 
 /** Returns the exclusive upper bound of the keys with this prefix, or undefined if there is none. */

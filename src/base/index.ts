@@ -11,6 +11,7 @@ export {
   latin1ToBytes,
   prefixEnd,
   utf8Decode,
+  utf8DecodeLossy,
   utf8Encode,
 } from './bytes.ts'
 export { abortSignalOf, Cancellation, type CancelSignal } from './cancellation.ts'
@@ -86,6 +87,7 @@ export {
 } from './metadata-rows.ts'
 export { isCount } from './numbers.ts'
 export { PauseMeter } from './pause-meter.ts'
+export { decodeMsgpack, type MsgpackFailure, type MsgpackRules } from './msgpack-decoder.ts'
 export { errorMessage, inThisRealm, isBytes, isDate, isError, isPromise } from './realms.ts'
 export { BUNDLED_RELEASE, isUnsupportedRelease, OLDEST_RELEASE, RELEASE } from './release.ts'
 export { revisionFloor } from './revision-floor.ts'

@@ -5,7 +5,7 @@ import { encode } from '@msgpack/msgpack'
 import * as fc from 'fast-check'
 import { AssertionFailure, type Clock } from '../../src/base/index.ts'
 import { decodeCursor, encodeCursor } from '../../src/gateway/encoding/cursor.ts'
-import { checkJsonShape, checkMsgpackShape } from '../../src/gateway/encoding/document-shape.ts'
+import { checkJsonShape, decodeBoundedMsgpack } from '../../src/gateway/encoding/document-shape.ts'
 import { base64UrlDecode, percentDecode, percentEncode } from '../../src/gateway/encoding/percent.ts'
 import { preferredType } from '../../src/gateway/http/request-headers.ts'
 import { parseTarget } from '../../src/gateway/http/target.ts'
@@ -69,12 +69,12 @@ test('the shape check lets every ordinary document through', async () => {
   await fc.assert(
     fc.property(fc.jsonValue({ maxDepth: 8 }), (value) => {
       checkJsonShape(JSON.stringify(value).padEnd(5000))
-      checkMsgpackShape(encode(value))
+      decodeBoundedMsgpack(encode(value))
     }),
   )
   checkJsonShape(JSON.stringify({ text: `${'\\"[{'.repeat(20_000)}\\` }))
-  checkMsgpackShape(
-    encode({ a: new Uint8Array(70_000), b: 'x'.repeat(300), c: [1.5, -7, 2 ** 40, null, true], d: new Date() }),
+  decodeBoundedMsgpack(
+    encode({ a: new Uint8Array(70_000), b: 'x'.repeat(300), c: [1.5, -7, 2 ** 40, null, true] }),
   )
 })
 
@@ -85,8 +85,8 @@ test('the shape check rejects excessive depth and element counts', async () => {
   await fc.assert(
     fc.property(fc.jsonValue({ maxDepth: 4 }), fc.nat(), (value, cut) => {
       const bytes = encode(value)
-      assert.throws(() => checkMsgpackShape(bytes.subarray(0, cut % bytes.length)), { code: 'INVALID_ARGUMENT' })
-      assert.throws(() => checkMsgpackShape(Buffer.concat([bytes, Buffer.from([0xc0])])), { code: 'INVALID_ARGUMENT' })
+      assert.throws(() => decodeBoundedMsgpack(bytes.subarray(0, cut % bytes.length)), { code: 'INVALID_ARGUMENT' })
+      assert.throws(() => decodeBoundedMsgpack(Buffer.concat([bytes, Buffer.from([0xc0])])), { code: 'INVALID_ARGUMENT' })
     }),
   )
 })

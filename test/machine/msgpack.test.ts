@@ -9,3 +9,9 @@ test('a map may have the keys that the library reserves, except __proto__', () =
   assert.deepEqual(unpacked, { ok: true, value })
   assert.equal(unpack(pack(JSON.parse('{"prototype":1,"__proto__":{}}'))).ok, false)
 })
+
+test('text keeps a leading U+FEFF, and a stored lone surrogate stays readable', () => {
+  const text = `\ufeff${'x'.repeat(300)}`
+  assert.deepEqual(unpack(pack({ [text]: text })), { ok: true, value: { [text]: text } })
+  assert.deepEqual(unpack(pack('a\ud800')), { ok: true, value: 'a\ufffd\ufffd\ufffd' })
+})

@@ -1,5 +1,5 @@
 /** The unstorage driver. An item is stored unchanged under `base`, followed by its key. */
-import { LIMITS } from '../../base/index.ts'
+import { LIMITS, utf8DecodeLossy } from '../../base/index.ts'
 import {
   type Bytes,
   type Client,
@@ -70,8 +70,6 @@ export function flotillaDriver(options: FlotillaDriverOptions): FlotillaDriver
 export function flotillaDriver(options: AnyOptions): FlotillaDriver<AnyOptions> {
   const { client, dispose } = clientSource(options)
   const { base: prefix = 'unstorage/' } = options
-  // Decoding is lenient, because unstorage's `snapshot` also reads raw items with `getItem`.
-  const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
   const write: FlotillaDriver['setItemRaw'] = async (key, value, itemOptions) => {
     const ttl = Math.ceil(itemOptions?.ttl ?? options.ttl ?? 0)
     // The client rejects a TTL that is not a number.
@@ -86,7 +84,8 @@ export function flotillaDriver(options: AnyOptions): FlotillaDriver<AnyOptions> 
     hasItem: async (key) => (await client().get(prefix + key)) !== undefined,
     async getItem(key) {
       const value = await client().get(prefix + key)
-      return value === undefined ? null : decoder.decode(value)
+      // Decoding is lenient, because unstorage's `snapshot` also reads raw items with `getItem`.
+      return value === undefined ? null : utf8DecodeLossy(value)
     },
     getItemRaw: async (key) => (await client().get(prefix + key)) ?? null,
     setItem: write,

@@ -1,5 +1,5 @@
 /** Converts between stored bytes and the values of JSON and text views. */
-import { isPromise, utf8Decode } from '../../base/index.ts'
+import { isPromise, utf8Decode, utf8DecodeLossy } from '../../base/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
 import { invalidArgument } from '../arguments.ts'
 import { stringify } from '../json-values.ts'
@@ -59,7 +59,7 @@ export function jsonCodec<Value, Input>(schema: Schema<Value, Input> | undefined
 export function keyText(key: Uint8Array): string {
   const text = utf8Decode(key)
   if (text !== undefined) return text
-  const shown = JSON.stringify(new TextDecoder().decode(key.subarray(0, SHOWN_CHARS_MAX)))
+  const shown = JSON.stringify(utf8DecodeLossy(key.subarray(0, SHOWN_CHARS_MAX)))
   throw new FlotillaError({ ...INVALID_VALUE, message: `the key ${shown} is not valid UTF-8` })
 }
 

@@ -1,11 +1,11 @@
 /** Decodes JSON and MessagePack request bodies with bounded memory, and validates their fields. */
 import { isAscii } from 'node:buffer'
 import type { IncomingHttpHeaders } from 'node:http'
-import { decode, encode } from '@msgpack/msgpack'
-import { bytesToLatin1, isDate, utf8Decode } from '../../base/index.ts'
+import { encode } from '@msgpack/msgpack'
+import { bytesToLatin1, utf8Decode } from '../../base/index.ts'
 import { invalidArgument } from '../failures.ts'
 import { preferredType } from '../http/request-headers.ts'
-import { checkJsonShape, checkMsgpackShape } from './document-shape.ts'
+import { checkJsonShape, decodeBoundedMsgpack } from './document-shape.ts'
 import { jsonErrorPosition } from './json-error.ts'
 
 const JSON_TYPE = 'application/json'
@@ -32,7 +32,7 @@ export function responseTypeOf(accept: string | undefined, requestType: Document
 /** Throws INVALID_ARGUMENT when the bytes are not one document of the type. */
 export function decodeDocument(body: Uint8Array, type: DocumentType): unknown {
   if (body.length === 0) throw invalidArgument(`the request has no body; a ${type} document is expected`)
-  return type === 'json' ? decodeJsonText(jsonTextOf(body)) : decodeMsgpack(body)
+  return type === 'json' ? decodeJsonText(jsonTextOf(body)) : decodeBoundedMsgpack(body)
 }
 
 /** Decodes a body that must be an object with only the `known` fields. */
@@ -60,16 +60,6 @@ export function decodeJsonText(text: string): unknown {
   }
 }
 
-function decodeMsgpack(body: Uint8Array): unknown {
-  checkMsgpackShape(body)
-  try {
-    return decode(body)
-  } catch {
-    // The shape was sound, so what is left is malformed UTF-8, a forbidden map key or an unknown extension.
-    throw invalidArgument('the body is not valid MessagePack')
-  }
-}
-
 /** An object in a request body. Unknown fields throw INVALID_ARGUMENT, so that a misspelt condition is not ignored. */
 export class Fields {
   /** Only for literal names that objects do not inherit. `all.key` is much faster than `get('key')`. */
@@ -88,8 +78,7 @@ export class Fields {
       typeof value !== 'object' ||
       value === null ||
       Array.isArray(value) ||
-      ArrayBuffer.isView(value) ||
-      isDate(value)
+      ArrayBuffer.isView(value)
     ) {
       throw invalidArgument(`${this.where} must be an object`)
     }

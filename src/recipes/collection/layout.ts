@@ -13,7 +13,7 @@
  * Each field is a type letter, its value and `!`. The terminator sorts below every character of a value, so that entries
  * sort by their first field, then by their second, and finally by id.
  */
-import { LIMITS, utf8Decode, utf8Encode } from '../../base/index.ts'
+import { LIMITS, utf8Decode, utf8DecodeLossy, utf8Encode } from '../../base/index.ts'
 import { invalid, invalidArgument } from '../../client/index.ts'
 import type { FlotillaError } from '../../protocol/error-api/index.ts'
 import { foldCase } from './case-folding.ts'
@@ -89,7 +89,7 @@ export class Layout {
 
   /** Replaces the bytes that are not UTF-8. */
   shownIdOf(recordKey: Uint8Array): string {
-    return new TextDecoder().decode(recordKey).slice(this.records.length)
+    return utf8DecodeLossy(recordKey).slice(this.records.length)
   }
 
   /** Returns undefined if the value of an entry cannot be the id of a record. */

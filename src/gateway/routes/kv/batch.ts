@@ -37,7 +37,7 @@ export const batchRoute: RouteDefinition = {
   parameters: [idempotencyKey, attemptId, timeout],
   body: {
     description:
-      'At most 1000 operations (50,000 if atomic) and 4 MiB of keys and values; in MessagePack, keys and values are bin or str',
+      'At most 1000 operations (50,000 if atomic) and 4 MiB of keys and values; in MessagePack, keys and values are bin, or str with valid UTF-8',
     content: [{ type: JSON_TYPE, schema: schemas.batchRequest }, { type: MSGPACK_TYPE }],
   },
   responses: [

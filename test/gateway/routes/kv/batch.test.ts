@@ -54,6 +54,21 @@ test('a batch answers one result per operation, in order, and a get sees the put
   assert.equal(results[10].error.revision, null)
 })
 
+test('a MessagePack str keeps a leading U+FEFF at any length, and is rejected if it is not UTF-8', async (t) => {
+  const h = await startHarness(t)
+  const ask = (body: Uint8Array) => h.ask('/batch', { method: 'POST', body, headers: { 'content-type': MSGPACK } })
+  for (const length of [0, 197, 198, 1000]) {
+    const text = `\ufeff${'x'.repeat(length)}`
+    assert.equal((await ask(encode({ ops: [{ op: 'put', key: text, value: text }] }))).status, 200)
+    assert.deepEqual((await h.ask(`/kv/${encodeURIComponent(text)}`)).body, Buffer.from(text))
+  }
+  for (const field of ['key', 'value']) {
+    const body = encode({ ops: [{ op: 'put', key: 'k', value: 'v', [field]: 'k?' }] })
+    body[body.indexOf(0x3f)] = 0xe4
+    checkProblem(await ask(body), 400, 'INVALID_ARGUMENT')
+  }
+})
+
 test('MessagePack in, MessagePack out, with keys and values as bin or str', async (t) => {
   const h = await startHarness(t)
   const document = {
