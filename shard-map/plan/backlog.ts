@@ -84,7 +84,7 @@ function evacuation({ index, settings, round }: Planning, stores: readonly Index
     const storeBytes = Math.round(store.planned.bytes * share)
     waiting.push(...sample)
     copied.push(...needed)
-    replicas += store.planned.replicas
+    replicas += index.allPlannedReplicas(store)
     bytes += storeBytes
     // Compressed data needs no more space than it takes now.
     diskBytes += Math.min(storeBytes, storedBytesOf(store))
@@ -106,7 +106,7 @@ function storedBytesOf({ statistics }: IndexedStore): number {
 function repairBacklog(planning: Planning): Backlog {
   const { index, settings, round } = planning
   const lost = [...index.stores()].filter(
-    (store) => isLost(store) && store.statistics.state !== 'decommissioning' && store.planned.replicas > 0,
+    (store) => isLost(store) && store.statistics.state !== 'decommissioning' && index.allPlannedReplicas(store) > 0,
   )
   let { replicas, bytes, obstacle } = evacuation(planning, lost)
   const scale = Math.max(1, index.irregular.size / SCANNED_MAX)
@@ -156,7 +156,7 @@ function balanceBacklog(planning: Planning): Backlog {
 function vacancies({ index, targets, disks }: Planning): number {
   return targets
     .filter((store) => !disks.needsRelief(store))
-    .reduce((sum, { planned }) => sum + Math.max(0, index.shardCount - planned.replicas), 0)
+    .reduce((sum, { planned }) => sum + Math.max(0, index.dataShardCount - planned.replicas), 0)
 }
 
 function concurrencyLimit(index: PlacementIndex): Backlog['limit'] {

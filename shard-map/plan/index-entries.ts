@@ -142,6 +142,7 @@ export function hasOnlyVoters(shard: Shard): boolean {
 
 /**
  * The balanced quantities. `ops` is the load of a store's leaders, and `writes` counts writes to all its replicas.
+ * `replicas` omits the placement group, which balancing cannot move: data would move only to make up for it.
  */
 export type Dimension = 'replicas' | 'bytes' | 'leaders' | 'ops' | 'writes'
 
@@ -168,7 +169,7 @@ export interface IndexedStore {
   readonly labelValues: readonly number[]
   /** True if another zone is preferred for leaders, and has a healthy store. */
   readonly isOutsideLeaderZone?: boolean
-  /** The number of shards shared with each other store, after all running operators complete. */
+  /** The number of data shards shared with each other store, after all running operators complete. */
   readonly peers?: ReadonlyMap<StoreId, number>
 }
 

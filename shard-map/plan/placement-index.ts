@@ -4,7 +4,7 @@
  * time proportional to a shard's replica count, except that relabelling a store reclassifies all of its shards.
  */
 
-import type { Key, Shard, ShardId, StoreId } from '../types.ts'
+import { type Key, PLACEMENT_SHARD, type Shard, type ShardId, type StoreId } from '../types.ts'
 import { isLowOnDisk, writeWeight } from './eligibility.ts'
 import {
   classesOf,
@@ -99,6 +99,12 @@ export class PlacementIndex {
     return this.#stores.get(id)
   }
 
+  /** Like `planned.replicas`, but including the store's replica of the placement group. */
+  allPlannedReplicas(store: IndexedStore): number {
+    const isMember = this.#shards.get(PLACEMENT_SHARD)?.plannedStores.some((member) => member === store) === true
+    return store.planned.replicas + (isMember ? 1 : 0)
+  }
+
   shard(id: ShardId): IndexedShard | undefined {
     return this.#shards.get(id)
   }
@@ -157,7 +163,7 @@ export class PlacementIndex {
     const store = this.#stores.get(id)
     if (store === undefined) return
     this.setStore(new StoreLoad(id).statistics)
-    if (store.led.size + store.followed.size + store.planned.replicas === 0) this.#stores.delete(id)
+    if (store.led.size + store.followed.size + this.allPlannedReplicas(store) === 0) this.#stores.delete(id)
   }
 
   /** Adds or updates a shard. */
@@ -193,7 +199,7 @@ export class PlacementIndex {
     const entry = this.#shards.get(id)
     if (entry === undefined) return
     this.#count(entry, -1)
-    countPeers(entry.plannedStores, -1)
+    if (isDataShard(id)) countPeers(entry.plannedStores, -1)
     unlist(entry)
     this.#mapBytes -= shardBytes(entry.shard)
     if (this.#starts.get(entry.shard.start) === entry) this.#starts.delete(entry.shard.start)
@@ -235,7 +241,7 @@ export class PlacementIndex {
   #computePlanned(entry: ShardEntry): void {
     const influence = entry.operator?.influence.find(({ shard }) => shard === entry.shard.id)
     const stores = influence?.replicas.map((id) => this.#storeOf(id)) ?? entry.stores
-    if (stores !== entry.plannedStores) {
+    if (stores !== entry.plannedStores && isDataShard(entry.shard.id)) {
       countPeers(entry.plannedStores, -1)
       countPeers(stores, 1)
     }
@@ -250,8 +256,9 @@ export class PlacementIndex {
   }
 
   #count(entry: ShardEntry, sign: 1 | -1): void {
+    const replicas = isDataShard(entry.shard.id) ? sign : 0
     for (const { planned } of entry.plannedStores) {
-      planned.replicas += sign
+      planned.replicas += replicas
       planned.bytes += sign * entry.plannedBytes
       planned.writes += sign * entry.plannedWrites
     }
