@@ -12,6 +12,7 @@ import {
   assignIdentity,
   clusterIdentityIn,
   encodePlacementCommand,
+  isForgotten,
   type PlacementCommand,
   PlacementMachine,
   type PlacementResult,
@@ -337,7 +338,8 @@ export class PlacementService implements PlacementHandler {
     const complete = this.#liveness.onHeartbeat(heartbeat, this.#options.clock.nowMs(), isRemoved)
     this.#policy.onHeartbeat(heartbeat)
     if (map.shards.length > 0) {
-      const isAdmitted = (): boolean => isCaughtUp && this.#formats.admits(heartbeat.info.id)
+      const isAdmitted = (): boolean =>
+        isCaughtUp && !isForgotten(config, heartbeat.info.incarnation) && this.#formats.admits(heartbeat.info.id)
       this.#registration.register(heartbeat.info, map, isAdmitted, (isApplied) => {
         if (isApplied) this.#requestHeartbeats([heartbeat.info.id])
         this.#step()

@@ -20,6 +20,7 @@
 
 import { PLACEMENT_SHARD, type Shard, type ShardMap } from '../../shard-map/index.ts'
 import { assert, PauseMeter } from '../base/index.ts'
+import { isForgotten } from '../machine/index.ts'
 import { IdentityError, MapCache, type Reply, type Request } from '../protocol/index.ts'
 import type { LogStoreError } from '../storage/index.ts'
 import type { IncomingRequest, Lane, PeerAddress } from '../transport/index.ts'
@@ -49,7 +50,7 @@ import { SnapshotSender } from './raft-snapshots/snapshot-sender.ts'
 import { PinnedViews } from './read-snapshots/pinned-views.ts'
 import { acceptRemoteCall, type Call, LocalCall } from './replica/call.ts'
 import type { DirectoryRollback } from './replica/corruption.ts'
-import { wrongDirectoryMessage } from './replica/errors.ts'
+import { forgottenMessage, wrongDirectoryMessage } from './replica/errors.ts'
 import type { Replica } from './replica/replica.ts'
 import { ReplicaTable } from './replica/replica-table.ts'
 import { emitMemberChanges } from './replica/shard-membership.ts'
@@ -185,7 +186,11 @@ export class Store implements RequestContext {
     this.readiness = this.#createReadiness()
     this.#pauses = new PauseMeter(options.clock, () => options.transport.readBacklog())
     this.#services = this.#newServices()
-    this.settings.follow(() => this.readiness.notify())
+    this.settings.follow((config) => {
+      if (isForgotten(config, options.info.incarnation))
+        this.#fail(new IdentityError('STORE_MISMATCH', forgottenMessage(this.id)))
+      this.readiness.notify()
+    })
   }
 
   #newServices(): Services {

@@ -27,6 +27,14 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     breaks: 'id allocations survive a restart',
   },
   {
+    id: 'register a forgotten store again',
+    area: 'cluster identity',
+    file: 'src/placement/service.ts',
+    before: ' && !isForgotten(config, heartbeat.info.incarnation)',
+    after: '',
+    breaks: 'a forgotten store receives no replicas',
+  },
+  {
     id: 'a report of an older leader wins',
     area: 'placement',
     file: 'src/placement/liveness.ts',

@@ -9,19 +9,20 @@ import {
   SCHEDULERS,
   type SchedulerName,
   type ShardId,
-  type ShardMap,
   type StoreId,
+  type StoreInfo,
   type StoreOperator,
   storeById,
 } from '../../../shard-map/index.ts'
-import type {
-  ClusterConfig,
-  ConfigChange,
-  JsonValue,
-  OperatorRecord,
-  PlacementCommand,
-  PlacementMachine,
-  PlacementResult,
+import {
+  type ClusterConfig,
+  type ConfigChange,
+  type JsonValue,
+  type OperatorRecord,
+  type PlacementCommand,
+  type PlacementMachine,
+  type PlacementResult,
+  recordForgotten,
 } from '../../machine/index.ts'
 import {
   type ErrorValue,
@@ -108,7 +109,7 @@ const OPERATIONS: { readonly [What in Exclude<OperateRequest['what'], TaskOperat
     change(context, { kind: 'register-store', store }, respond)
   },
   'forget-store': (context, { store }, respond) =>
-    withStore(context, store, respond, () => change(context, { kind: 'forget-store', store }, respond)),
+    withStore(context, store, respond, (info) => forget(context, info, respond)),
   'label-store': (context, { store, labels }, respond) =>
     withStore(context, store, respond, () => change(context, { kind: 'label-store', store, labels }, respond)),
   snapshot: startMaintenance,
@@ -254,6 +255,19 @@ function recommission(context: OperateContext, store: StoreId, dryRun: boolean, 
   else context.executor.unwind(running, 'cancelled', `store ${store} was recommissioned`, begin)
 }
 
+/** Only a decommissioned store gets a tombstone. That state is final, so the tombstone is right even if the rest fails. */
+function forget(context: OperateContext, info: StoreInfo, respond: Respond): void {
+  const remove = (): void => change(context, { kind: 'forget-store', store: info.id }, respond)
+  if (info.state !== 'gone' || info.incarnation === '') {
+    remove()
+    return
+  }
+  context.propose(recordForgotten(context.machine.config, info, context.wallMs), (result) => {
+    if (result?.kind === 'configured') remove()
+    else respond(refused(outcomeUnknown(`store ${info.id} is still listed, but may have been told to stop`)))
+  })
+}
+
 function startMaintenance(
   context: OperateContext,
   { what: kind, shard, dryRun }: OperateRequest & { readonly what: 'snapshot' | 'compact' },
@@ -396,7 +410,7 @@ function withStore(
   { machine }: OperateContext,
   id: StoreId,
   respond: Respond,
-  use: (info: ShardMap['stores'][number]) => void,
+  use: (info: StoreInfo) => void,
 ): void {
   const info = storeById(machine.map, id)
   if (info === undefined) respond(refused(storeUnknown(id)))

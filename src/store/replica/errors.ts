@@ -41,6 +41,10 @@ export function wrongDirectoryMessage(store: StoreId): string {
   )
 }
 
+export function forgottenMessage(store: StoreId): string {
+  return `store ${store} was decommissioned and forgotten, so its data directory cannot rejoin the cluster. To add this machine again, start it with an empty directory`
+}
+
 export function replicaDamaged(shard: number, reason: string): ErrorValue {
   return errorValue('NOT_READY', `this store's replica of shard ${shard} is not running: ${reason}`, {
     shard,

@@ -55,6 +55,11 @@ export class Site {
     })
   }
 
+  /** Returns the failures of running stores since the last call, which then do not fail the test. */
+  takeFailureCodes(): unknown[] {
+    return this.#failures.splice(0).map((error) => ('code' in error ? error.code : error))
+  }
+
   async start(id: string, stores: readonly string[] | 'join', disk = this.#newDisk()): Promise<Started> {
     const join = stores === 'join'
     const node = await composeNode(
