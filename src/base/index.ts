@@ -85,9 +85,9 @@ export {
   metadataRowOf,
   ownerOfRow,
 } from './metadata-rows.ts'
+export { decodeMsgpack, type MsgpackFailure, type MsgpackRules } from './msgpack-decoder.ts'
 export { isCount } from './numbers.ts'
 export { PauseMeter } from './pause-meter.ts'
-export { decodeMsgpack, type MsgpackFailure, type MsgpackRules } from './msgpack-decoder.ts'
 export { errorMessage, inThisRealm, isBytes, isDate, isError, isPromise } from './realms.ts'
 export { BUNDLED_RELEASE, isUnsupportedRelease, OLDEST_RELEASE, RELEASE } from './release.ts'
 export { revisionFloor } from './revision-floor.ts'

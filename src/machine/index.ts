@@ -70,10 +70,10 @@ export type {
   KvWrite,
 } from './kv/types.ts'
 export type { FoundKey, MachineData, NeededRange, Needs, StateMachine, TransactionStep } from './machine.ts'
-export { isForgotten, recordForgotten } from './placement/forgotten-stores.ts'
 export { pack, unpack } from './msgpack.ts'
 export { encodePlacementCommand, readSettings } from './placement/command.ts'
 export { clearFindings, inconsistentShards, recordFinding, type SettingChanges } from './placement/findings.ts'
+export { isForgotten, recordForgotten } from './placement/forgotten-stores.ts'
 export { formatInUse, raiseFormat } from './placement/formats.ts'
 export { assignIdentity, clusterIdentityIn } from './placement/identity.ts'
 export { shardsChangedBy, shardsOf, startedStepCount } from './placement/operator-table.ts'

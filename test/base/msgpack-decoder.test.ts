@@ -24,7 +24,9 @@ const { document } = fc.letrec((tie) => ({
     fc.oneof(text, fc.uint8Array(), fc.constantFrom(null, true, false), fc.maxSafeInteger(), fc.integer()),
     fc.double().filter((number) => !Object.is(number, -0)),
     fc.array(tie('document')),
-    fc.array(fc.tuple(text, tie('document'))).map((entries) => Object.fromEntries(entries.filter(([key]) => key !== '__proto__'))),
+    fc
+      .array(fc.tuple(text, tie('document')))
+      .map((entries) => Object.fromEntries(entries.filter(([key]) => key !== '__proto__'))),
   ),
 }))
 

@@ -276,7 +276,10 @@ export const TEXT_DECODERS: readonly Decoder[] = [
   },
   {
     name: 'batch body in MessagePack',
-    covers: ['src/gateway/encoding/document-shape.ts#decodeBoundedMsgpack', 'src/base/msgpack-decoder.ts#decodeMsgpack'],
+    covers: [
+      'src/gateway/encoding/document-shape.ts#decodeBoundedMsgpack',
+      'src/base/msgpack-decoder.ts#decodeMsgpack',
+    ],
     decode: (bytes) => parseBatch(decodeDocument(bytes, 'msgpack'), VALUE_BYTES_MAX).operations.length >= 0,
     seeds: [
       encodeMsgpack(BATCH),

@@ -73,9 +73,7 @@ test('the shape check lets every ordinary document through', async () => {
     }),
   )
   checkJsonShape(JSON.stringify({ text: `${'\\"[{'.repeat(20_000)}\\` }))
-  decodeBoundedMsgpack(
-    encode({ a: new Uint8Array(70_000), b: 'x'.repeat(300), c: [1.5, -7, 2 ** 40, null, true] }),
-  )
+  decodeBoundedMsgpack(encode({ a: new Uint8Array(70_000), b: 'x'.repeat(300), c: [1.5, -7, 2 ** 40, null, true] }))
 })
 
 test('the shape check rejects excessive depth and element counts', async () => {
@@ -86,7 +84,9 @@ test('the shape check rejects excessive depth and element counts', async () => {
     fc.property(fc.jsonValue({ maxDepth: 4 }), fc.nat(), (value, cut) => {
       const bytes = encode(value)
       assert.throws(() => decodeBoundedMsgpack(bytes.subarray(0, cut % bytes.length)), { code: 'INVALID_ARGUMENT' })
-      assert.throws(() => decodeBoundedMsgpack(Buffer.concat([bytes, Buffer.from([0xc0])])), { code: 'INVALID_ARGUMENT' })
+      assert.throws(() => decodeBoundedMsgpack(Buffer.concat([bytes, Buffer.from([0xc0])])), {
+        code: 'INVALID_ARGUMENT',
+      })
     }),
   )
 })

@@ -259,7 +259,8 @@ function planCopysetMove(
   rationale: Rationale,
 ): Plan | undefined {
   const { copysets, shares, index, settings } = planning
-  const surplus = (store: IndexedStore): number => store.planned.replicas - (shares.get(store) ?? 0) * index.dataShardCount
+  const surplus = (store: IndexedStore): number =>
+    store.planned.replicas - (shares.get(store) ?? 0) * index.dataShardCount
   const replacements = replacementsInto(copysets.find((set) => set.includes(target)) ?? [], entry, (store) =>
     store === source ? Number.MAX_VALUE : surplus(store),
   )

@@ -74,12 +74,7 @@ export class Fields {
   constructor(value: unknown, name: string, known?: readonly string[], index?: number) {
     this.#name = name
     this.#index = index
-    if (
-      typeof value !== 'object' ||
-      value === null ||
-      Array.isArray(value) ||
-      ArrayBuffer.isView(value)
-    ) {
+    if (typeof value !== 'object' || value === null || Array.isArray(value) || ArrayBuffer.isView(value)) {
       throw invalidArgument(`${this.where} must be an object`)
     }
     this.all = value as Readonly<Record<string, unknown>>

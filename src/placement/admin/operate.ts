@@ -406,12 +406,7 @@ function withOperator(
   }
 }
 
-function withStore(
-  { machine }: OperateContext,
-  id: StoreId,
-  respond: Respond,
-  use: (info: StoreInfo) => void,
-): void {
+function withStore({ machine }: OperateContext, id: StoreId, respond: Respond, use: (info: StoreInfo) => void): void {
   const info = storeById(machine.map, id)
   if (info === undefined) respond(refused(storeUnknown(id)))
   else use(info)

@@ -95,9 +95,11 @@ function necessaryMoves({ shards, interval, zones }: Growth): number {
   return moves
 }
 
-/** For each store, the stores of each of its shards. */
+/** For each store, the stores of each of its data shards. */
 function layoutOf(cluster: ModelCluster): string[][][] {
-  const shards = [...cluster.shards.values()].map(({ shard }) => shard.replicas.map(({ store }) => store))
+  const shards = [...cluster.shards.values()]
+    .filter(({ shard }) => shard.id !== PLACEMENT_SHARD)
+    .map(({ shard }) => shard.replicas.map(({ store }) => store))
   return [...cluster.index.stores()].map(({ id }) => shards.filter((stores) => stores.includes(id)))
 }
 
@@ -114,7 +116,7 @@ function endsBalanced(cluster: ModelCluster): ReturnType<Invariant> {
   return {
     atEnd: () => {
       const counts = layoutOf(cluster).map((shards) => shards.length)
-      const mean = (INITIAL_STORES * cluster.shards.size) / STORES
+      const mean = (INITIAL_STORES * cluster.index.dataShardCount) / STORES
       const tolerance = Math.max(1, mean * cluster.index.settings.balance.toleranceRatio)
       return counts.some((count) => Math.abs(count - mean) > tolerance)
         ? `the stores hold ${counts.join(', ')} replicas`
