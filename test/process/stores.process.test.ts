@@ -67,3 +67,22 @@ test('a store joins, another loses its volume and rejoins under its id, and the 
     await load.verify(cluster.readers())
   })
 })
+
+test('a store that is paused while it is forgotten exits when it continues, and so does its restart', async () => {
+  await withCluster({ ...OPTIONS, expectedErrors: [JOINS, /store_down/, /forgotten/] }, async (cluster) => {
+    await cluster.resumeScheduler('drain')
+    assert.equal(await operate(cluster, 'stores/s4/decommission'), 'finished')
+    cluster.pause('s4')
+    await json(cluster, 'nodes/s4', 'DELETE')
+    cluster.continue('s4')
+    assert.equal((await cluster.process('s4').ended(WAIT_MS)).code, 1)
+    const restarted = cluster.start('s4')
+    assert.equal((await restarted.ended(WAIT_MS)).code, 1)
+    assert.match(restarted.output(), /empty directory/)
+    const { stores } = await json<{ stores: readonly { id: string }[] }>(cluster, 'stores')
+    assert.deepEqual(
+      stores.map(({ id }) => id),
+      ['s1', 's2', 's3'],
+    )
+  })
+})

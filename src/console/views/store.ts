@@ -318,7 +318,7 @@ function forgetAction(store: Store, onForgotten: () => void): Action {
   const path = `admin/nodes/${encodeURIComponent(store.id)}`
   return {
     title: `Forget ${visible(store.id)}`,
-    about: 'Deletes the record of a store that never joined or has been removed.',
+    about: 'Deletes the record of a store that never joined or has been removed. Its data directory cannot rejoin.',
     verb: 'Forget',
     isDangerous: true,
     plan: () => ({ method: 'DELETE', path, command: ['store', 'forget', store.id] }),
