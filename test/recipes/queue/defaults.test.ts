@@ -88,6 +88,10 @@ for (const [name, [schema, job]] of Object.entries({
     z.object({ id: z.string().optional() }).transform(({ id }) => ({ id: id ?? randomUUID(), isNew: !id })),
     {},
   ],
+  'a key that a removed field renews': [
+    z.object({ renew: z.boolean().optional(), key }).transform((job) => ({ key: job.renew ? randomUUID() : job.key })),
+    { renew: true },
+  ],
   'an instance that would come back as a plain object': [
     z.object({ meta: z.any().default(() => Object.assign(Object.create({ method() {} }), { id: randomUUID() })) }),
     {},
