@@ -586,8 +586,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     id: 'skip the sync of the RocksDB log',
     area: 'data store',
     file: 'src/storage/engines/rocks/rocks-kv-store.ts',
-    before: 'await this.#current?.file.datasync()',
-    after: '',
+    before: 'sync: true',
+    after: 'sync: false',
     breaks: 'every engine batch is durable when its write resolves',
   },
   {
@@ -597,14 +597,6 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     before: 'datasync: () => syncWith(fs.fdatasync),',
     after: 'datasync: async () => {},',
     breaks: 'nothing is acknowledged before its fsync',
-  },
-  {
-    id: 'ignore a rotation of the RocksDB log',
-    area: 'data store',
-    file: 'src/storage/engines/rocks/rocks-kv-store.ts',
-    before: 'wal.number !== this.#current?.number',
-    after: 'this.#current === undefined',
-    breaks: 'the file that received the batch is synced',
   },
   {
     id: 'write to RocksDB after a failed sync',

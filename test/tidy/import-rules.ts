@@ -192,6 +192,7 @@ export const PACKAGE_OWNERS: Readonly<Record<string, readonly string[]>> = {
   ioredis: ['tools', 'bench'],
   '@msgpack/msgpack': ['machine', 'transport', 'gateway', 'client'], // documents, frames and HTTP bodies
   'classic-level': ['storage', 'tools', 'bench'], // tools: the migration ledger; bench: the embedded comparison
+  'rocksdb-native': ['storage'],
   'abstract-level': ['storage', 'adapters/level'],
   croner: ['executor'],
   snappyjs: ['storage'],

@@ -18,11 +18,11 @@ export interface RocksSession {
   /** Takes a snapshot synchronously. On a snapshot, returns another reference to it. */
   snapshot(): RocksSession
   read(options: BatchOptions): { get(key: string): Promise<Buffer | null>; tryFlush(): void }
-  write(options: BatchOptions): {
+  write(options: BatchOptions & { readonly sync: boolean }): {
     /** Retains the value until the batch is written. */
     tryPut(key: string, value: Uint8Array): void
     tryDelete(key: string): void
-    /** Writes the batch without syncing it. */
+    /** Writes the batch. With `sync`, it resolves when the write-ahead log is durable. */
     flush(): Promise<void>
   }
   iterator(options: {
@@ -33,7 +33,6 @@ export interface RocksSession {
     limit: number
     capacity: number
   }): RocksStream
-  currentWalFile(): Promise<{ readonly number: number }>
   approximateSize(start: string, end: string): Promise<number>
   compactRange(start: string, end: string): Promise<void>
   /** Flushes the memtable. */

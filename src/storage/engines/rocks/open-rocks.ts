@@ -43,17 +43,22 @@ function resolve(require: NodeJS.Require, name: string): string | undefined {
   }
 }
 
+/** As in `peerDependencies` of package.json, which not every installer enforces. Version 3.18 silently ignores `sync`. */
+const VERSION_MIN = '3.21.2'
+
 function load(require: NodeJS.Require, file: string): RocksConstructor {
   let binding: RocksConstructor
+  let version: string
   try {
     binding = require(file)
+    version = require('rocksdb-native/package').version
   } catch (error) {
     // The package wraps the error of the dynamic linker.
     const [reason = ''] = String((isError(error) && error.cause) || error).split('\n')
     throw bindingUnavailable(`rocksdb-native failed to load on ${process.platform}-${process.arch} (${reason})`, error)
   }
-  if (typeof binding.prototype?.currentWalFile !== 'function')
-    throw bindingUnavailable('the installed version of rocksdb-native is not supported')
+  if (version.localeCompare(VERSION_MIN, 'en', { numeric: true }) < 0)
+    throw bindingUnavailable(`rocksdb-native must be version ${VERSION_MIN} or later, but is ${version}`)
   return binding
 }
 

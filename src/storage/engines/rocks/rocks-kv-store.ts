@@ -3,10 +3,7 @@
  * snapshots are encoded on the main thread. Its I/O runs on the libuv thread pool.
  */
 
-import { promises as fs } from 'node:fs'
-import path from 'node:path'
 import { EMPTY_BYTES } from '../../../base/index.ts'
-import { openFile, syncDirectoryAsync } from '../../files/index.ts'
 import { ScanPosition } from '../../kv-reads.ts'
 import type {
   EngineBatch,
@@ -36,21 +33,19 @@ type Changes = Map<EngineKey, Uint8Array | undefined>
 export class RocksKvStore implements KvStore {
   readonly getSync = undefined
   readonly #database: RocksSession
-  readonly #wal: WalSyncer
   readonly #iterators = new Set<RocksIterator>()
   readonly #largeReads = new SerialQueues(2)
   /** Each batch is synced before the next is written. After a failure, all later writes fail too. */
   #lastWrite = Promise.resolve()
 
-  private constructor(database: RocksSession, directory: string) {
+  private constructor(database: RocksSession) {
     this.#database = database
-    this.#wal = new WalSyncer(database, directory)
   }
 
   static async open(Database: RocksConstructor, directory: string): Promise<RocksKvStore> {
     const database = new Database(directory, OPTIONS)
     await attempt('open the database', () => database.ready())
-    return new RocksKvStore(database, directory)
+    return new RocksKvStore(database)
   }
 
   getMany(keys: readonly EngineKey[]): Promise<(Uint8Array | undefined)[]> {
@@ -105,7 +100,7 @@ export class RocksKvStore implements KvStore {
   async close(): Promise<void> {
     // A failed write has been reported to its caller.
     await Promise.allSettled([this.#lastWrite, ...[...this.#iterators].map((iterator) => iterator.close())])
-    await attempt('close the database', () => this.#wal.close().finally(() => this.#database.close()))
+    await attempt('close the database', () => this.#database.close())
   }
 
   #iterate(session: RocksSession, range: EngineRange, options: IterateOptions): EngineIterator {
@@ -118,13 +113,12 @@ export class RocksKvStore implements KvStore {
 
   async #write(changes: Changes): Promise<void> {
     if (changes.size === 0) return
-    const batch = this.#database.write({ capacity: changes.size, autoDestroy: true })
+    const batch = this.#database.write({ capacity: changes.size, autoDestroy: true, sync: true })
     for (const [key, value] of changes) {
       if (value === undefined) batch.tryDelete(key)
       else batch.tryPut(key, value)
     }
     await batch.flush()
-    await this.#wal.sync()
   }
 }
 
@@ -237,63 +231,5 @@ class RocksIterator implements EngineIterator {
       stream.on('end', () => resolve(records))
       stream.on('error', reject)
     })
-  }
-}
-
-const WAL_FILE = /^\d+\.log$/
-
-/**
- * Syncs RocksDB's write-ahead log (WAL), because `rocksdb-native` 3.18 ignores the `sync` write option. RocksDB passes
- * each batch to the kernel before the write completes, so `fdatasync` on any descriptor of the file makes it durable.
- */
-class WalSyncer {
-  readonly #database: RocksSession
-  readonly #directory: string
-  /** The file that was current after the previous write. Its directory entry is durable. */
-  #current: { readonly number: number; readonly file: fs.FileHandle } | undefined
-
-  constructor(database: RocksSession, directory: string) {
-    this.#database = database
-    this.#directory = directory
-  }
-
-  /** Makes all completed writes durable. No write or other call may run concurrently. */
-  async sync(): Promise<void> {
-    // The lookup fails if a flush deletes the file meanwhile. Syncing every file is always sufficient.
-    const wal = await this.#database.currentWalFile().catch(() => undefined)
-    await this.#current?.file.datasync()
-    if (wal === undefined || wal.number !== this.#current?.number) await this.#syncAll(wal?.number)
-  }
-
-  async close(): Promise<void> {
-    await this.#current?.file.close()
-    this.#current = undefined
-  }
-
-  /** The WAL may have rotated both before and after the write, so the batch can be in any file. */
-  async #syncAll(currentNumber: number | undefined): Promise<void> {
-    await this.close()
-    for (const name of await fs.readdir(this.#directory)) {
-      const file = WAL_FILE.test(name) ? await this.#open(name) : undefined
-      if (file === undefined) continue
-      const number = Number.parseInt(name, 10)
-      try {
-        await file.datasync()
-      } finally {
-        if (number === currentNumber) this.#current = { number, file }
-        else await file.close()
-      }
-    }
-    await syncDirectoryAsync(this.#directory)
-  }
-
-  async #open(name: string): Promise<fs.FileHandle | undefined> {
-    try {
-      return await openFile(path.join(this.#directory, name), 'r+')
-    } catch (error) {
-      // RocksDB deletes a WAL file only after syncing the table and the manifest that replace it.
-      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
-      throw error
-    }
   }
 }

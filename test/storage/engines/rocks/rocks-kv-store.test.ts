@@ -1,4 +1,4 @@
-/** RocksDB behaviour beyond the conformance suite: corruption, failed syncs and the choice of binding. */
+/** RocksDB behaviour beyond the conformance suite: corruption, failed writes and the choice of binding. */
 import assert from 'node:assert/strict'
 import fs from 'node:fs'
 import { createRequire } from 'node:module'
@@ -75,24 +75,17 @@ test('other I/O errors are not reported as corruption', async () => {
   await assert.rejects(openRocksKvStore(directory, undefined), withCode('IO_ERROR'))
 })
 
-for (const when of ['the current', 'a rotated']) {
-  test(`a failed sync of ${when} log fails the write and all later ones`, async (t) => {
-    const kv = await openRocksKvStore(temporaryDirectory(), undefined)
-    t.after(() => kv.close())
-    await put(kv, ['a'])
-    if (when === 'a rotated') await kv.settle()
-    const handle = await fs.promises.open(import.meta.filename)
-    await handle.close()
-    const datasync = t.mock.method(Object.getPrototypeOf(handle), 'datasync', async function (this: typeof handle) {
-      // Syncing a file that the rotation has deleted protects nothing.
-      if ((await this.stat()).nlink > 0) throw new Error('no space left on device')
-    })
-    await assert.rejects(put(kv, ['b']), withCode('DISK_FULL'))
-    datasync.mock.restore()
-    await assert.rejects(put(kv, ['c']), withCode('DISK_FULL'))
-    assert.deepEqual(await kv.getMany(['c']), [undefined])
-  })
-}
+test('no batch follows a failed one, even if the engine has recovered', async (t) => {
+  const kv = await openRocksKvStore(temporaryDirectory(), undefined)
+  t.after(() => kv.close())
+  const write = t.mock.method(createRequire(import.meta.url)('rocksdb-native').prototype, 'write')
+  write.mock.mockImplementationOnce(() => ({
+    tryPut() {},
+    flush: () => Promise.reject(new Error('No space left on device')),
+  }))
+  for (const key of ['a', 'b']) await assert.rejects(put(kv, [key]), withCode('DISK_FULL'))
+  assert.deepEqual(await kv.getMany(['b']), [undefined])
+})
 
 test('closing waits for concurrent writes, and an interrupted scan fails instead of ending early', async (t) => {
   const directory = temporaryDirectory()
@@ -111,13 +104,22 @@ test('an unusable binding is rejected with ENGINE_UNAVAILABLE', async () => {
   for (const [name, source] of [
     ['rocksdb', 'process.kill(process.pid, "SIGKILL")'],
     ['rocksdb-native', 'throw new Error("no prebuilt binary")'],
-    ['rocksdb-native', 'module.exports = class {}'],
   ] as const) {
     const directory = temporaryDirectory()
     fs.mkdirSync(path.join(directory, 'node_modules'))
     fs.writeFileSync(path.join(directory, 'node_modules', `${name}.js`), source)
     await assert.rejects(openRocksKvStore(path.join(directory, 'rocks'), directory), withCode('ENGINE_UNAVAILABLE'))
   }
+})
+
+test('a binding that would ignore `sync` is rejected before it opens the directory', async () => {
+  const directory = temporaryDirectory()
+  const installed = path.join(directory, 'node_modules', 'rocksdb-native')
+  fs.mkdirSync(installed, { recursive: true })
+  fs.writeFileSync(path.join(installed, 'index.js'), 'module.exports = class {}')
+  fs.writeFileSync(path.join(installed, 'package.json'), '{ "version": "3.18.1" }')
+  const opened = openRocksKvStore(path.join(directory, 'rocks'), directory)
+  await assert.rejects(opened, { code: 'ENGINE_UNAVAILABLE', message: /3\.18\.1/ })
 })
 
 test('a load error names the missing shared library', async () => {

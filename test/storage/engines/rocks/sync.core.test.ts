@@ -1,9 +1,10 @@
 /** Checks RocksDB's durability in a system call trace. Killing a process cannot reveal a missing sync. */
 import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
-import { readFileSync, realpathSync } from 'node:fs'
+import { readdirSync, readFileSync, realpathSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
+import { openRocksKvStore } from '../../../../src/storage/engines/rocks/index.ts'
 import { inlineProgram } from '../../../support/places.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 
@@ -52,4 +53,29 @@ test('each batch and its log’s directory entry are synced before the write res
   }
   assert.equal(acknowledged.length, BATCHES)
   assert.ok(new Set(acknowledged).size > 10, 'the log must rotate')
+})
+
+const FAILING_WRITER = `
+import { openRocksKvStore } from './src/storage/engines/rocks/index.ts'
+const kv = await openRocksKvStore(process.argv[1])
+const outcomes = []
+for (const key of ['a', 'b']) {
+  const batch = kv.batch()
+  batch.put(key, Buffer.alloc(100))
+  outcomes.push(await batch.write().then(() => 'acknowledged', ({ code }) => code))
+}
+console.log(JSON.stringify({ outcomes, isWritten: (await kv.getMany(['b']))[0] !== undefined }))
+await kv.close().catch(() => {})
+`
+
+test('a failed sync fails the write and all later ones', { skip }, async () => {
+  // Every new database gives its first log the same name.
+  const sample = temporaryDirectory()
+  await (await openRocksKvStore(sample, undefined)).close()
+  const log = readdirSync(sample).find((name) => name.endsWith('.log')) ?? assert.fail('no log')
+  const directory = realpathSync(temporaryDirectory())
+  const trace = path.join(temporaryDirectory(), 'trace')
+  const options = ['-f', '-o', trace, '-P', path.join(directory, log), '-e', 'inject=fsync,fdatasync:error=ENOSPC']
+  const output = execFileSync(STRACE, [...options, process.execPath, ...inlineProgram(FAILING_WRITER), directory])
+  assert.deepEqual(JSON.parse(String(output)), { outcomes: ['DISK_FULL', 'DISK_FULL'], isWritten: false })
 })
