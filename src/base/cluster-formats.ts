@@ -8,7 +8,7 @@
 
 /** The format of a directory without a mark, and of a cluster without the setting. */
 export const FORMAT_FIRST = 1
-/** Every supported peer reads this format, so a store uses it whatever the cluster's setting says. */
+/** A store uses this format whatever the cluster's setting says, so an old cluster serves before all its stores are back. */
 export const FORMAT_BASELINE = 10
 /** Queues have pauses, schedules and the details of jobs, which an earlier leader would ignore. */
 export const FORMAT_QUEUE_CONTROL = 12

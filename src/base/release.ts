@@ -1,7 +1,7 @@
 /** The release of this code, and the oldest one that it runs beside. A web bundle cannot read `package.json`. */
 export const RELEASE = '0.9.0'
-export const OLDEST_RELEASE = '0.7.0'
-/** What a store up to 0.7.0 reports inside an application's bundle, which lacks `package.json`. */
+export const OLDEST_RELEASE = '0.8.0'
+/** What an outdated store reports inside an application's bundle, which lacks `package.json`. */
 export const BUNDLED_RELEASE = '0.0.0'
 
 /** Whether `release` precedes `OLDEST_RELEASE`. Text that is no release number does not. */

@@ -8,12 +8,11 @@
  *
  * Until step 1 nothing is written, and a downgrade remains possible. The state here is reset on each leadership change.
  *
- * Two cases do not wait for an absent store. Every supported peer reads `FORMAT_BASELINE`, so that is committed at once.
- * An initial member that has never registered is given a few seconds, so that a new cluster has the newest format even
- * if that member starts much later. It marks its directory before it founds the cluster or registers.
+ * An initial member that has never registered is awaited only for a few seconds, so that a new cluster has the newest
+ * format even if that member starts much later. It marks its directory before it founds the cluster or registers.
  */
 import { isBootstrapped, type ShardMap, type StoreId, type StoreInfo, shardsOnStore } from '../../shard-map/index.ts'
-import { FORMAT_BASELINE } from '../base/index.ts'
+import { FORMAT_FIRST } from '../base/index.ts'
 import type { PlacementResult } from '../machine/index.ts'
 import { formatInUse, type PlacementCommand, type PlacementMachine, raiseFormat } from '../machine/index.ts'
 import type { FormatsResponse, StoreFormats, StoreHeartbeat } from '../protocol/index.ts'
@@ -54,12 +53,12 @@ export class FormatUpgrade {
   /** Admitted stores whose registration may still commit, with the newest format that each can read. */
   readonly #joining = new Map<StoreId, number>()
   /** The format with which directories must currently be marked. */
-  #markFormat = FORMAT_BASELINE
+  #markFormat = FORMAT_FIRST
   /** The highest format proposed. It may commit at any time, even if the proposal timed out. */
-  #proposed = FORMAT_BASELINE
+  #proposed = FORMAT_FIRST
   #isProposing = false
   /** The highest mark that `takeNewMark` has reported. */
-  #announcedMark = FORMAT_BASELINE
+  #announcedMark = FORMAT_FIRST
   #isWaitingForLog = false
   #sinceMs = 0
 
@@ -72,10 +71,10 @@ export class FormatUpgrade {
     this.#reports.clear()
     this.#refused.clear()
     this.#joining.clear()
-    this.#markFormat = FORMAT_BASELINE
-    this.#proposed = FORMAT_BASELINE
+    this.#markFormat = FORMAT_FIRST
+    this.#proposed = FORMAT_FIRST
     this.#isProposing = false
-    this.#announcedMark = FORMAT_BASELINE
+    this.#announcedMark = FORMAT_FIRST
     this.#isWaitingForLog = false
     this.#sinceMs = this.#options.clock.nowMs()
   }
@@ -92,9 +91,7 @@ export class FormatUpgrade {
     if (isSettled) this.#joining.clear()
     // A mark cannot be undone, and a stale map or the empty one before bootstrap may omit a store.
     const knowsStores = isCaughtUp && isBootstrapped(machine.map)
-    const recorded = formatInUse(machine.config)
-    if (knowsStores && recorded < FORMAT_BASELINE) this.#raise(machine, FORMAT_BASELINE, raised)
-    const inUse = Math.max(recorded, FORMAT_BASELINE)
+    const inUse = formatInUse(machine.config)
     this.#markFormat = inUse
     this.#announcedMark = Math.max(this.#announcedMark, inUse)
     this.#isWaitingForLog = false

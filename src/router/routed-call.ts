@@ -398,10 +398,7 @@ export class RoutedCall<Kind extends RequestKind> {
       this.#onUnknownOutcome(error)
       return
     }
-    // A leader of 0.7.0 gives this reason until the cluster's setting has been raised. A client of 0.7.0 that saw it
-    // would switch to another protocol for its locks and queues.
-    const { reason, ...withoutReason } = error
-    this.#lastError = reason === 'format-pending' ? withoutReason : error
+    this.#lastError = error
     switch (error.code) {
       case 'NOT_LEADER': {
         const known = error.leader
@@ -437,11 +434,10 @@ export class RoutedCall<Kind extends RequestKind> {
           return
         }
         if (error.lock !== undefined) this.#context.resolveConflict(error.lock, clock.nowMs() - this.account.sentMs)
-        // Only a leader rejects a request for its format. That wait lasts until the deadline.
-        if (error.leader !== undefined || error.reason === 'format-pending') {
+        if (error.leader !== undefined) {
           // Stay with this leader, which will recover or redirect. Another store may be dead, causing an unknown
           // outcome.
-          cache.learnLeader(shard.id, error.leader ?? store)
+          cache.learnLeader(shard.id, error.leader)
           this.#leaderlessSinceMs = undefined
           // A leader lets a request wait for half of its timeout, and a longer wait keeps its place.
           this.#extendAttempts(1 / 2)

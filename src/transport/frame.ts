@@ -26,7 +26,7 @@
  * | 6    | complete                      | goodbye; 1 if every request from the receiver got a response    |
  *
  * No request has the id 0. A response with that id holds the sender's watermark in 8 bytes, and is the last entry of its
- * frame. Release 0.7.0 counts it as a late response, but would drop a frame with a new kind or header value.
+ * frame.
  *
  * A broker message carries one frame. If the peer has announced support, a message on the Raft subject may carry a Raft
  * frame followed by a request frame.

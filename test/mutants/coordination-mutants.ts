@@ -155,14 +155,6 @@ export const COORDINATION_MUTANTS: readonly Mutant[] = [
     breaks: 'a token receives no more jobs than it can complete',
   },
   {
-    id: 'coordinate: give up on a pending format',
-    area: 'coordination',
-    file: 'src/router/routed-call.ts',
-    before: " || error.reason === 'format-pending') {",
-    after: ') {',
-    breaks: 'a rolling upgrade fails no request',
-  },
-  {
     id: 'coordinate: normalise a counter unconditionally',
     area: 'coordination',
     file: 'src/recipes/counter.ts',

@@ -104,14 +104,6 @@ export const FORMAT_MUTANTS: readonly Mutant[] = [
     breaks: 'nothing is stored that a registered store cannot read',
   },
   {
-    id: 'pass on the reason format-pending',
-    area: 'formats and time',
-    file: 'src/router/routed-call.ts',
-    before: "reason === 'format-pending' ? withoutReason : error",
-    after: 'reason === undefined ? withoutReason : error',
-    breaks: 'a client of 0.7.0 keeps its protocol for locks and queues',
-  },
-  {
     id: 'one estimate of the time for both bounds',
     area: 'formats and time',
     file: STORE_CLOCK,

@@ -29,19 +29,14 @@ function newDriver({ isBootstrapped = true, inUse = FORMAT_BASELINE } = {}) {
   const upgrade = new FormatUpgrade(options, (command) => proposals.push(command))
   return {
     proposals,
-    /** A store of 0.7.0 asks for a format, while the others are silent. */
-    demand: (wanted: number) => {
-      const formats = { reads: FORMAT_BASELINE, marked: FORMAT_FIRST, wanted }
-      return upgrade.onHeartbeat({ info: stores[0] ?? assert.fail(), formats }, machine, BUSY, () => {})
-    },
     /** Every store reads the next format. Returns the highest mark in the responses. */
     request: (progress: typeof BUSY, marked = FORMAT_BASELINE): number => {
-      const formats = { reads: NEXT, marked, wanted: undefined }
+      const formats = { reads: NEXT, marked }
       return Math.max(...stores.map((info) => upgrade.onHeartbeat({ info, formats }, machine, progress, () => {}).mark))
     },
     admitOlderStore: (): boolean => {
       const info = { ...(stores[0] ?? assert.fail()), id: 'older' }
-      const formats = { reads: FORMAT_BASELINE, marked: FORMAT_BASELINE, wanted: undefined }
+      const formats = { reads: FORMAT_BASELINE, marked: FORMAT_BASELINE }
       upgrade.onHeartbeat({ info, formats }, machine, SETTLED, () => {})
       return upgrade.admits(info.id)
     },
@@ -50,16 +45,17 @@ function newDriver({ isBootstrapped = true, inUse = FORMAT_BASELINE } = {}) {
 
 test('the driver requests no marks and proposes no format before the bootstrap', () => {
   const { request, proposals } = newDriver({ isBootstrapped: false, inUse: FORMAT_FIRST })
-  assert.equal(request(SETTLED), FORMAT_BASELINE)
+  assert.equal(request(SETTLED), FORMAT_FIRST)
   assert.equal(proposals.length, 0)
 })
 
-test('the baseline is proposed without waiting for any store, and a store of 0.7.0 is told only to mark it', () => {
-  const { demand, proposals } = newDriver({ inUse: FORMAT_FIRST })
-  assert.deepEqual(demand(6), { mark: FORMAT_BASELINE, blockedReason: undefined })
+test('a cluster at the first format adopts the newest in one step', () => {
+  const { request, proposals } = newDriver({ inUse: FORMAT_FIRST })
+  assert.equal(request(SETTLED), NEXT)
+  request(SETTLED, NEXT)
   assert.deepEqual(
     proposals.map((command) => command.kind === 'configure' && command.settings),
-    [[['cluster.formats', FORMAT_BASELINE]]],
+    [[['cluster.formats', NEXT]]],
   )
 })
 

@@ -4,12 +4,10 @@ import { test } from 'node:test'
 import { type EventSink, FORMAT_BASELINE, FORMAT_FIRST, silentLogger } from '../../src/base/index.ts'
 import { FormatUpgrade } from '../../src/placement/format-upgrade.ts'
 import { PLACEMENT_DEFAULTS } from '../../src/placement/index.ts'
-import { errorValue } from '../../src/protocol/index.ts'
 import { Collection, Queue } from '../../src/recipes/index.ts'
 import { MemoryFormatMark } from '../../src/storage/index.ts'
 import { Formats } from '../../src/store/heartbeats/formats.ts'
 import { SettingsCache } from '../../src/store/heartbeats/settings-cache.ts'
-import { LeadershipTransfers } from '../../src/store/requests/leadership-transfers.ts'
 import { delay, poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster } from '../support/cluster/test-cluster.ts'
 import { scaled } from '../support/scale.ts'
@@ -106,7 +104,7 @@ test('a lone store grows to three, and then serves every feature without its fou
 })
 
 test('leaders serve every feature while the setting is still at the first format', async (t) => {
-  // Like a driver of 0.7.0 that has not raised it yet.
+  // As in an old cluster whose driver waits for an absent store.
   t.mock.method(FormatUpgrade.prototype, 'onHeartbeat', () => ({ mark: FORMAT_FIRST, blockedReason: undefined }))
   t.mock.method(FormatUpgrade.prototype, 'admits', () => true)
   await TestCluster.with({ stores: 4, founders: 3, shards: 1 }, async (cluster) => {
@@ -117,58 +115,12 @@ test('leaders serve every feature while the setting is still at the first format
   })
 })
 
-test('a voter of group 1 takes over from a driver of 0.7.0 that waits for an absent store', async (t) => {
-  const { onHeartbeat } = FormatUpgrade.prototype
-  let isOld = (): boolean => true
-  let blockedReason: string | undefined
-  t.mock.method(FormatUpgrade.prototype, 'admits', () => true)
-  t.mock.method(FormatUpgrade.prototype, 'onHeartbeat', function (this: FormatUpgrade, ...args) {
-    return isOld() ? { mark: FORMAT_FIRST, blockedReason } : onHeartbeat.apply(this, args)
-  } as typeof onHeartbeat)
-  await TestCluster.with({ stores: 4, founders: 3, shards: 1 }, async (cluster) => {
-    const driver = await cluster.leader(1)
-    isOld = () => driver.isLeader
-    const ignore: LeadershipTransfers['start'] = (call) => call.respond({ kind: 'done' })
-    const transfer = t.mock.method(LeadershipTransfers.prototype, 'start', ignore)
-    const requestsOf = (id: string): number =>
-      transfer.mock.calls.filter(({ arguments: [, replica, target] }) => replica?.group === 1 && target === id).length
-    blockedReason = 'absent'
-    await delay(LATER_MS)
-    assert.equal(requestsOf('s4'), 0)
-    assert.equal(Math.max(...IDS.map(requestsOf)), 2, 'a failed request is repeated, but not at every heartbeat')
-    transfer.mock.restore()
-    await adopted(cluster, FORMAT_BASELINE)
-  })
-})
-
-test('a store asks a driver of 0.7.0 for the baseline only, and regards that driver as lacking the next format', () => {
+test('a store regards a driver that names no obstacle as lacking the next format', () => {
   const options = { logger: silentLogger, formatMark: new MemoryFormatMark(), formatRead: NEXT }
-  const settings = new SettingsCache()
-  const formats = new Formats({ id: 's1', options, settings }, () => {})
-  assert.equal(formats.report.wanted, FORMAT_BASELINE)
-  assert.equal(formats.rejection(FORMAT_BASELINE, 2), undefined)
-  settings.learn({ version: 1, settings: new Map([['cluster.formats', FORMAT_BASELINE]]) })
-  assert.equal(formats.report.wanted, undefined)
+  const formats = new Formats({ id: 's1', options, settings: new SettingsCache() }, () => {})
   formats.onResponse({ mark: FORMAT_FIRST, blockedReason: undefined }, 's2')
+  assert.equal(formats.rejection(FORMAT_BASELINE, 2), undefined)
   assert.equal(formats.rejection(NEXT, 2)?.reason, 'upgrade-required')
-})
-
-test('a router waits for a leader of 0.7.0 that awaits its format, and does not pass on the reason', async (t) => {
-  await TestCluster.with({ stores: 1, shards: 1 }, async (cluster) => {
-    const store = cluster.store('s1')
-    const pending = errorValue('NOT_READY', 'pending', { reason: 'format-pending', leader: 's1' })
-    const gate = t.mock.method(store.reserve, 'rejection', () => pending)
-    const error = await cluster.client.increment('n', 1, { timeout: 1_000 }).catch((error) => error)
-    assert.deepEqual([error.code, error.outcome, error.reason], ['NOT_READY', 'none', undefined])
-    const waiting = cluster.client.increment('n', 1, { timeout: 10_000 })
-    await delay(7_000)
-    gate.mock.restore()
-    assert.equal(await waiting, 1)
-    t.mock.method(store.loop.polls, 'ensureRetention', () => pending)
-    const position = cluster.router.position({ start: '', end: undefined }, 'linearizable', { timeoutMs: 1_000 })
-    const { code, reason } = await position.catch((error) => error)
-    assert.deepEqual([code, reason], ['NOT_READY', undefined])
-  })
 })
 
 test('a rolling upgrade adopts the next format by itself, after the last store and all marks', async () => {
@@ -227,7 +179,7 @@ for (const older of IDS) {
   test(`a bootstrap adopts no format that the founder ${older} cannot read`, async () => {
     await TestCluster.with({ formatRead: (id) => (id === older ? FORMAT_BASELINE : NEXT) }, async (cluster) => {
       await delay(LATER_MS)
-      await adopted(cluster, FORMAT_BASELINE)
+      for (const { formats } of cluster.runningStores()) assert(formats.inUse < NEXT, 'the format was adopted')
       const id = older === 's1' ? 's2' : 's1'
       assert.equal(await gated(cluster, id, new RegExp(`store ${older} `)), 'upgrade-required')
     })

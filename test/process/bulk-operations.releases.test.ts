@@ -10,9 +10,9 @@ import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { importFile, startCluster } from './bulk-steps.ts'
 
 test('backup and restore work through old and new gateways of a mixed cluster', {
-  skip: reasonToSkip(RELEASES['0.7.0']),
+  skip: reasonToSkip(RELEASES['0.8.0']),
 }, async (t) => {
-  const build = new EarlierBuild(RELEASES['0.7.0'])
+  const build = new EarlierBuild(RELEASES['0.8.0'])
   const { cluster, url, flotilla } = await startCluster(t, {
     commandOf: (store, file) => (store === 's1' ? undefined : build.command(file)),
   })

@@ -13,7 +13,7 @@ import { storeCommand } from '../../tools/dev/cluster/programs.ts'
 import { EarlierBuild, RELEASES, reasonToSkip } from '../support/earlier-build.ts'
 import { type ProcessCluster, withCluster } from '../support/process-cluster.ts'
 
-const PREVIOUS = RELEASES['0.7.0']
+const PREVIOUS = RELEASES['0.8.0']
 const SHARD = 2
 const WAIT_MS = 90_000
 

@@ -1,4 +1,4 @@
-/** Stores of this release beside those of releases before 0.7.0. Beacons begin with 0.6.0, and pings with 0.3.0. */
+/** Stores of this release beside those of releases before 0.8.0. Beacons begin with 0.6.0, and pings with 0.3.0. */
 import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import path from 'node:path'
@@ -12,7 +12,7 @@ import { EarlierBuild, RELEASES, reasonToSkip } from '../support/earlier-build.t
 import { type ProcessCluster, withCluster } from '../support/process-cluster.ts'
 
 const WAIT_MS = 60_000
-const REFUSAL = /cannot start beside stores of a release before 0\.7\.0/
+const REFUSAL = /cannot start beside stores of a release before 0\.8\.0/
 const SHARD = 2
 
 function filesOf(dir: string): Map<string, Buffer> {
@@ -35,7 +35,7 @@ async function startLone(cluster: ProcessCluster, settings: Record<string, strin
   return { dir, address, child: cluster.startTwin('s1', { ...own, ...bootstrap, ...settings }) }
 }
 
-for (const release of ['0.1.0', '0.5.0', '0.6.0'] as const)
+for (const release of ['0.1.0', '0.5.0', '0.7.0'] as const)
   test(`a store refuses to start beside ${release}, and ignores it when it returns`, {
     skip: reasonToSkip(RELEASES[release]),
   }, async (t) => {

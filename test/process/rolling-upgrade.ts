@@ -3,7 +3,6 @@
  * shards and moves leaders. The history must be linearizable, and no request of that release's clients may fail.
  */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type * as Library from '../../src/index.ts'
@@ -26,9 +25,9 @@ async function operate(cluster: ProcessCluster, via: string, route: string, body
 
 /**
  * An application that embeds the store of the package at `root`, and uses it until it is stopped. A failure ends it
- * with an error. With `usesOnlyKeys`, it requests no format above 1.
+ * with an error.
  */
-function embeddedMember(root: string, configFile: string, usesOnlyKeys: boolean): string[] {
+function embeddedMember(root: string, configFile: string): string[] {
   const urlOf = (file: string): string => JSON.stringify(pathToFileURL(path.join(root, 'dist/src', file)).href)
   const script = `import { readFileSync } from 'node:fs'
     import { setTimeout as sleep } from 'node:timers/promises'
@@ -42,7 +41,6 @@ function embeddedMember(root: string, configFile: string, usesOnlyKeys: boolean)
       await db.put(key, String(round))
       if ((await db.text().get(key)) !== String(round)) throw new Error('a stale read')
       await sleep(20)
-      if (${usesOnlyKeys}) continue
       if ((await new Counter(db, key).add()) !== round + 1) throw new Error('a wrong count')
       await (await db.lock(key + '/lock', { ttl: 60 })).release()
     }
@@ -50,11 +48,8 @@ function embeddedMember(root: string, configFile: string, usesOnlyKeys: boolean)
   return [process.execPath, '--input-type=module', '-e', script]
 }
 
-/**
- * Runs a program on a client of `build` until the result is called, which rejects if any request has failed. While
- * `usesOnlyKeys` holds, it requests no format above 1.
- */
-async function runClient(build: EarlierBuild, url: string, name: string, usesOnlyKeys: () => boolean) {
+/** Runs a program on a client of `build` until the result is called, which rejects if any request has failed. */
+async function runClient(build: EarlierBuild, url: string, name: string) {
   const { connect } = await build.import<typeof Library>('src/index.js')
   const { Counter, Queue } = await build.import<typeof Recipes>('src/recipes/index.js')
   const db = await connect(url)
@@ -71,7 +66,6 @@ async function runClient(build: EarlierBuild, url: string, name: string, usesOnl
       assert.deepEqual(scanned, [prefix + round])
       await db.deleteRange({ prefix })
       await delay(20)
-      if (usesOnlyKeys()) continue
       assert.equal(await new Counter(db, `${name}/counter`).add(), ++count)
       const lock = await db.lock(`${name}/lock`, { ttl: 60 })
       await db.transact(async (tx) => {
@@ -80,7 +74,8 @@ async function runClient(build: EarlierBuild, url: string, name: string, usesOnl
       assert.equal(await db.text().get(`~${name}`), String(count))
       await lock.release()
       await queue.push(String(round))
-      const job = await queue.take({ ttl: 60 })
+      // After a leader change, a take that does not wait can miss a job whose undelivered grant is being undone.
+      const job = await queue.take({ ttl: 60, wait: 10_000 })
       assert.equal(Buffer.from(job?.value ?? []).toString(), String(round))
       await job?.done()
     }
@@ -97,21 +92,21 @@ async function runClient(build: EarlierBuild, url: string, name: string, usesOnl
 export interface UpgradeOptions {
   /** Runs each store inside an application. */
   readonly isEmbedded?: boolean
-  /** Bootstraps the cluster with release 0.1.0, so that it is still at format 1 when the upgrade begins. */
-  readonly isAtFirstFormat?: boolean
+  /** Bootstraps the cluster with release 0.1.0, and restarts it on the previous release before the upgrade. */
+  readonly isFoundedByFirstRelease?: boolean
 }
 
 export async function upgradeFrom(commit: string, options: UpgradeOptions = {}): Promise<void> {
-  const { isEmbedded = false, isAtFirstFormat = false } = options
+  const { isEmbedded = false, isFoundedByFirstRelease = false } = options
   const previous = new EarlierBuild(commit)
-  let founder = isAtFirstFormat ? new EarlierBuild(RELEASES['0.1.0']) : undefined
+  let founder = isFoundedByFirstRelease ? new EarlierBuild(RELEASES['0.1.0']) : undefined
   const upgraded = new Set<string>()
   const clients: (() => Promise<void>)[] = []
   try {
     const commandOf = (store: string, file: string): string[] | undefined => {
       if (founder !== undefined) return founder.command(file)
-      if (upgraded.has(store)) return isEmbedded ? embeddedMember(ROOT, file, false) : undefined
-      return isEmbedded ? embeddedMember(previous.directory, file, isAtFirstFormat) : previous.command(file)
+      if (upgraded.has(store)) return isEmbedded ? embeddedMember(ROOT, file) : undefined
+      return isEmbedded ? embeddedMember(previous.directory, file) : previous.command(file)
     }
     await withCluster({ broker: ANY_BROKER, commandOf }, async (cluster) => {
       if (founder !== undefined) {
@@ -123,19 +118,13 @@ export async function upgradeFrom(commit: string, options: UpgradeOptions = {}):
       const keys = await cluster.keysPerShard(2)
       const load = cluster.load('upgrade', { keys, clients: 8 })
       const urls = { native: cluster.broker.url, http: cluster.addresses.map((each) => `http://${each}`).join() }
-      // On 0.7.0, the first use of a feature would raise the format before the upgrade.
-      let usesOnlyKeys = isAtFirstFormat
-      for (const [name, url] of Object.entries(urls))
-        clients.push(await runClient(previous, url, name, () => usesOnlyKeys))
+      for (const [name, url] of Object.entries(urls)) clients.push(await runClient(previous, url, name))
       await load.succeed(100)
-      const { format } = JSON.parse(readFileSync(path.join(cluster.directory('s1'), 'flotilla.json'), 'utf8'))
-      assert.equal(format === 1, isAtFirstFormat)
       for (const id of cluster.ids) {
         await load.succeed(100)
         assert.equal((await cluster.stop(id)).code, 0)
         upgraded.add(id)
         await cluster.restart(id)
-        usesOnlyKeys = false
         // Exercise administrative requests between the two builds.
         for (const via of cluster.ids) {
           const [shard] = (await cluster.dataShards(via)).filter(({ leader }) => leader !== null)

@@ -1,6 +1,6 @@
 /**
- * The bytes of every request and reply, as release 0.7.0 writes and reads them. Stores of different releases exchange
- * them, so a recorded line may change only by fields that are appended. Each line of `golden/` is one of:
+ * The bytes of every request and reply, as the previous release reads them. Stores of different releases exchange
+ * them, so a line may change only by trailing fields that it does not need. Each line of `golden/` is one of:
  *
  *   value, bytes, decoded?   the value encodes to the bytes, which decode to `decoded` or else to the value
  *   bytes, resent            a shorter, longer or altered form is accepted, and its value encodes to `resent`

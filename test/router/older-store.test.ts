@@ -9,8 +9,7 @@ import { answer, failure, makeRouter } from './answering.ts'
 
 const NONE = { kind: 'none' } as const
 const ALL = { start: '', end: undefined, from: undefined, initial: false, previous: false }
-/** As a leader of 0.7.0 rejects a lock or queue operation. It names no leader. */
-const PENDING = errorValue('NOT_READY', 'its stores are preparing for it', { reason: 'format-pending' })
+const PENDING = errorValue('NOT_READY', 'its stores are preparing for it', { leader: 's1' })
 const GRANT: Reply = { kind: 'execute', outcome: { kind: 'result', json: '{"token":7}' } }
 
 function refusing(error: ErrorValue): ReturnType<typeof makeRouter> {
@@ -61,12 +60,6 @@ test('a lock waits for a pending format until its deadline', async () => {
   const readyMs: number = clock.nowMs() + 9_000
   const acquiring = router.coordinate('locks/acquire', 'k', { ttl: 5, request: 'r' }, { timeoutMs: 10_000 })
   assert.deepEqual(await answer(clock, acquiring), { token: 7 })
-})
-
-test('a failed lock or queue operation has no reason that sends a client of 0.7.0 to its own protocol', async () => {
-  const { router, clock } = refusing(PENDING)
-  const { error } = await failure(clock, router.coordinate('queues/push', 'q', { value: '' }, { timeoutMs: 1_000 }))
-  assert.deepEqual([error.code, error.reason, error.outcome], ['NOT_READY', undefined, 'none'])
 })
 
 test('a short wait gives a leader that is not ready the whole timeout, and no more', async () => {

@@ -2,7 +2,7 @@
  * Rejects gateways of a release that this program does not support. Short commands ask for the release only after a
  * failure, which saves them a round trip.
  */
-import { BUNDLED_RELEASE, isUnsupportedRelease, OLDEST_RELEASE } from '../../src/base/index.ts'
+import { isUnsupportedRelease, OLDEST_RELEASE } from '../../src/base/index.ts'
 import { CliError, EXIT } from './cli-error.ts'
 import { printable } from './printable.ts'
 import type { Session } from './session.ts'
@@ -19,7 +19,7 @@ export function unsupportedGateway({ endpoints }: Session, release = 'an earlier
 /** Returns the gateway's release. */
 export async function requireSupportedGateway(session: Session, untilMs?: number): Promise<string> {
   const { version } = (await session.getJson<{ readonly version: string }>('/version', untilMs)).document
-  if (version !== BUNDLED_RELEASE && isUnsupportedRelease(version)) throw unsupportedGateway(session, version)
+  if (isUnsupportedRelease(version)) throw unsupportedGateway(session, version)
   return version
 }
 

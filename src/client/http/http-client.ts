@@ -36,13 +36,7 @@ import type { Key } from '../../../shard-map/index.ts'
 import { EMPTY_BYTES, LIMITS, latin1ToBytes, parseTraceParent, present, utf8Encode } from '../../base/index.ts'
 import type { KvCondition, KvOperation } from '../../machine/index.ts'
 import { type AttachedRange, turnParameter, type WireLookup } from '../../protocol/calls/index.ts'
-import {
-  hasValue,
-  isQuery,
-  type OperationName,
-  routingKeyOf,
-  targetFieldOf,
-} from '../../protocol/coordination/index.ts'
+import { hasValue, isQuery, routingKeyOf, targetFieldOf } from '../../protocol/coordination/index.ts'
 import { type ErrorValue, FlotillaError } from '../../protocol/error-api/index.ts'
 import type { MachineCommand } from '../../protocol/index.ts'
 import type { LookupRequest, LookupResponse, TxnRequest, WatchRequest } from '../../router/index.ts'
@@ -129,20 +123,6 @@ export interface JsonPage<Field = string> {
   readonly stalenessMs: string | undefined
 }
 
-/** The operations that the previous release lacks. */
-const NEW_OPERATIONS: readonly OperationName[] = [
-  'queues/describe',
-  'queues/fail',
-  'queues/jobs',
-  'queues/keep-defaults',
-  'queues/list',
-  'queues/pause',
-  'queues/resume',
-  'queues/schedule',
-  'queues/schedules',
-  'queues/unschedule',
-]
-
 export class HttpClient extends BaseClient {
   /** `urls` are base URLs such as `http://127.0.0.1:8080`. */
   constructor(urls: string | readonly string[], options: HttpClientOptions = {}) {
@@ -175,7 +155,7 @@ export class HttpBackend implements Backend {
   readonly followsOnRejection = true
   readonly #transport: HttpTransport
   readonly #batched: Channel
-  /** For the routes that `POST /calls` does not serve in every supported release. */
+  /** For the routes that `POST /calls` does not serve. */
   readonly #direct: Channel
   readonly #identifiesAttempts: boolean
 
@@ -328,8 +308,7 @@ export class HttpBackend implements Backend {
       isPoll: 'wait' in fields && fields.wait !== 0,
       isRenewal: name === 'locks/release',
     }
-    const channel = NEW_OPERATIONS.includes(name) ? this.#direct : this.#batched
-    const { response } = await this.#send(request, call, routingKeyOf(name, target), channel)
+    const { response } = await this.#send(request, call, routingKeyOf(name, target))
     if (response.json === undefined) throw responseError(response, isWrite)
     return response.json
   }
@@ -513,9 +492,9 @@ export class HttpBackend implements Backend {
     throw responseError(result, false)
   }
 
-  #send(request: Request, call: CallContext, routingKey?: Key, channel = this.#batched): Promise<Reply> {
+  #send(request: Request, call: CallContext, routingKey?: Key): Promise<Reply> {
     const send = call.idempotencyKey === undefined ? sendOnce : sendIdempotent
-    return send(channel, withContext(request, call, routingKey))
+    return send(this.#batched, withContext(request, call, routingKey))
   }
 }
 

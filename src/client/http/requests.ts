@@ -92,7 +92,7 @@ export function toFailure(error: unknown): FlotillaError {
 
 function failureOf({ transport }: Channel, request: CallRequest, result: HttpResponse | FlotillaError): FlotillaError {
   if (result instanceof FlotillaError) return result
-  if (lacksRoute(request, result) || lacksParameter(result)) return upgradeRequired(result)
+  if (lacksRoute(request, result)) return upgradeRequired(result)
   const error = responseError(result, request.isWrite)
   if (!(request.isWrite && transport.wire.repeatsRequests)) return error
   if (result.status === KEY_REUSED_STATUS && error.code === 'IDEMPOTENCY_KEY_REUSED') {
@@ -105,11 +105,6 @@ function failureOf({ transport }: Channel, request: CallRequest, result: HttpRes
   // The credentials may have expired between the runtime's attempts.
   const isDenied = result.status === 401 || (result.status === 403 && result.problem === undefined)
   return isDenied && transport.wasAuthorised ? withUnknownOutcome(error) : afterPossibleRepeat(error, result.status)
-}
-
-/** A gateway of 0.7.0 reports an unknown parameter only in its message. */
-function lacksParameter({ problem }: HttpResponse): boolean {
-  return /^\w+ \/kv has no query parameter /.test(String(problem?.detail))
 }
 
 /** The client's routes are all valid, so the gateway has not been upgraded yet. */

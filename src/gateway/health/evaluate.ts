@@ -4,7 +4,7 @@
  */
 
 import { PLACEMENT_SHARD, type Replica, type Shard, type ShardId, type StoreId } from '../../../shard-map/index.ts'
-import { FORMAT_BASELINE, isBelowReserve } from '../../base/index.ts'
+import { isBelowReserve } from '../../base/index.ts'
 import type { Condition, ConsistencyDocument, SettingDifference } from '../../protocol/index.ts'
 import type { FeedDocument, FindingDocument, MovementDocument, StatusDocument } from '../documents/index.ts'
 import { backupFindings } from './backups.ts'
@@ -188,7 +188,7 @@ function formatOf({ stores, driver }: ClusterState): FormatDocument | undefined 
   const inUse = Math.max(...reports.map((report) => report.inUse))
   const format = Math.max(...reports.map(({ reads }) => reads))
   if (format <= inUse) return { inUse }
-  const lacking = stores.filter(({ answers, formats }) => !answers || (formats?.reads ?? FORMAT_BASELINE) < format)
+  const lacking = stores.filter(({ answers, formats }) => !answers || (formats?.reads ?? 0) < format)
   return { inUse, pending: { format, waitsFor: lacking.map(({ id }) => id) } }
 }
 

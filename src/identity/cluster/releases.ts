@@ -7,7 +7,7 @@
  * - While the store runs, `PeerReleases` lets Raft traffic pass only to and from a release known to be supported.
  *
  * Only a running process can state its release: formats do not identify one, and the shard map's is outdated after a
- * full stop. The beacons of 0.7.0 lack it, so such a store is asked with `describe`, which every release answers.
+ * full stop. A beacon states it. If none has, the store is asked with `describe`, which every release answers.
  */
 import { PLACEMENT_SHARD, type StoreId } from '../../../shard-map/index.ts'
 import {
@@ -31,8 +31,6 @@ import { queryStore } from '../store/claim.ts'
 import type { ClusterMembership } from './cluster-membership.ts'
 
 const DESCRIBE: Request = { kind: 'describe', shards: [PLACEMENT_SHARD], leadersOnly: true }
-/** A request without effect that `OLDEST_RELEASE` introduced. */
-const SUPPORT_TEST: Request = { kind: 'end-drain', round: 0 }
 
 /** How long a start waits for a store that is connected to the broker, but does not respond. */
 const UNRESPONSIVE_MS = 2_000
@@ -47,14 +45,8 @@ const QUERY_PAUSE_MS = 250
 /** An outdated store is reported for this long after its last frame. */
 const REPORTED_MS = 15_000
 
-/** Resolves with undefined if the store does not respond. */
-async function askRelease(call: (request: Request) => Promise<Reply | undefined>): Promise<string | undefined> {
-  const description = await call(DESCRIBE)
-  const release = description?.kind === 'describe' ? description.store.info.version : undefined
-  if (release !== BUNDLED_RELEASE) return release
-  const reply = await call(SUPPORT_TEST)
-  if (reply?.kind === 'done') return OLDEST_RELEASE
-  return reply?.kind === 'error' && !reply.error.retryable ? release : undefined
+function releaseIn(reply: Reply | undefined): string | undefined {
+  return reply?.kind === 'describe' ? reply.store.info.version : undefined
 }
 
 function shown(release: string): string {
@@ -70,7 +62,7 @@ function requireSupported(self: StoreId, releases: Iterable<readonly [StoreId, s
   if (outdated.length === 0) return
   const message =
     `store ${self} cannot start beside stores of a release before ${OLDEST_RELEASE}: ${outdated.sort().join(', ')}. ` +
-    `Either upgrade all stores to ${OLDEST_RELEASE} first, one at a time, or stop all stores and then start them on this release. See docs/operations/upgrades.md`
+    `Either upgrade all stores to ${OLDEST_RELEASE} first, one release at a time, or stop all stores and then start them on this release. See docs/operations/upgrades.md`
   throw new IdentityError('STORE_MISMATCH', message)
 }
 
@@ -96,10 +88,10 @@ export async function refuseOutdatedStores(
     asked.add(store)
     const call = async (request: Request): Promise<Reply | undefined> =>
       (await queryStore({ clock, probeTransport }, store, UNRESPONSIVE_MS, [request]))?.[0]
-    let release = await askRelease(call)
+    let release = releaseIn(await call(DESCRIBE))
     while (release === undefined && clock.nowMs() < untilMs) {
       await sleep(clock, RECONNECT_POLL_MS)
-      release = await askRelease(call)
+      release = releaseIn(await call(DESCRIBE))
     }
     if (release === undefined) return
     releases.set(store, release)
@@ -203,15 +195,12 @@ export class PeerReleases {
 
   async #ask(store: StoreId): Promise<string | undefined> {
     let session = 0
-    const release = await askRelease(
-      (request) =>
-        new Promise((resolve) => {
-          callStore(this.#transport, store, request, QUERY_TIMEOUT_MS, (reply) => {
-            session = this.#transport.sessionOf(store)
-            resolve(reply)
-          })
-        }),
-    )
+    const release = await new Promise<string | undefined>((resolve) => {
+      callStore(this.#transport, store, DESCRIBE, QUERY_TIMEOUT_MS, (reply) => {
+        session = this.#transport.sessionOf(store)
+        resolve(releaseIn(reply))
+      })
+    })
     if (release !== undefined && session === this.#transport.sessionOf(store)) this.#record(store, release)
     return release
   }

@@ -6,8 +6,7 @@
  *   beacon: [store, incarnation, session, sequence, identity, stage, initial members, [founder, ...],
  *            [store, incarnation, ...], has driver, is outnumbered, release]
  *
- * A message with a reply topic is a query, which every store answers with its own beacon. Release 0.7.0 sends no
- * `release`, and skips it.
+ * A message with a reply topic is a query, which every store answers with its own beacon.
  */
 import type { StoreId, StoreInfo } from '../../../shard-map/index.ts'
 import { pack } from '../../machine/index.ts'
@@ -50,6 +49,7 @@ export interface Beacon {
   readonly hasDriver: boolean
   /** Whether more stores of another cluster with this name are running, or were until recently. */
   readonly isOutnumbered: boolean
+  /** An outdated store omits it. */
   readonly release?: string | undefined
 }
 

@@ -52,7 +52,6 @@ export type ErrorCode =
  *
  * - `upgrade-required`: a store or gateway lacks the request, because it has not been upgraded yet.
  * - `too-many-shards`: a watch cannot be resumed, because its token did not fit in an HTTP event id.
- * - `format-pending`: the request needs a cluster format that not all stores have adopted yet.
  * - `not-an-integer`: an increment found a value that is not a decimal safe integer.
  * - `out-of-range`: the result of an increment would violate `min` or `max`, or not be a safe integer.
  * - `memory`: other requests hold the memory budget of a store or gateway.
@@ -70,7 +69,6 @@ export type ErrorCode =
 export const ERROR_REASONS = [
   'upgrade-required',
   'too-many-shards',
-  'format-pending',
   'not-an-integer',
   'out-of-range',
   'memory',
@@ -172,7 +170,7 @@ export class FlotillaError extends Error implements ErrorValue {
 
 /** Whether the reason of an error says that the request needs a newer release or cluster format. */
 export function needsUpgrade(reason: unknown): boolean {
-  return reason === 'upgrade-required' || reason === 'format-pending'
+  return reason === 'upgrade-required'
 }
 
 export function isClusterReplaced(error: unknown): error is FlotillaError {

@@ -106,8 +106,6 @@ export interface StoreFormats {
   readonly reads: number
   /** The format marked in its data directory. Releases without support for it reject the directory. */
   readonly marked: number
-  /** The format that a driver of 0.7.0 is asked to adopt. Later drivers ignore it. */
-  readonly wanted: number | undefined
 }
 
 /** The statistics that a leader reports for its shard. */
@@ -230,7 +228,7 @@ function heartbeatToPlain(heartbeat: StoreHeartbeat): readonly unknown[] {
 }
 
 function formatsToPlain(formats: StoreFormats | undefined): readonly unknown[] | null {
-  return formats === undefined ? null : [formats.reads, formats.marked, formats.wanted ?? null]
+  return formats === undefined ? null : [formats.reads, formats.marked]
 }
 
 function timeToPlain(time: StoreTime | undefined): readonly unknown[] | null {
@@ -247,7 +245,7 @@ function readTime(fields: FieldReader): StoreTime {
 }
 
 function readFormats(fields: FieldReader): StoreFormats {
-  return { reads: fields.count(), marked: fields.count(), wanted: fields.optional(() => fields.count()) }
+  return { reads: fields.count(), marked: fields.count() }
 }
 
 /** On invalid input, fails the reader. */

@@ -129,7 +129,7 @@ const storeDescription = record({
   conditions: optional(list(nested(condition))),
   /** Omitted by a store that serves no HTTP clients. */
   tokenPolicy: optional(tokenPolicy),
-  /** The newest format that the store reads, and the cluster's as far as it knows. 0.7.0 omits them. */
+  /** The newest format that the store reads, and the cluster's as far as it knows. An outdated store omits them. */
   formats: trailing(nested(record({ reads: count, inUse: count }))),
 })
 export type StoreDescription = ValueOf<typeof storeDescription>

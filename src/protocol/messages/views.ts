@@ -145,9 +145,9 @@ const SNAPSHOT_REQUESTS = [
   }),
   /**
    * Rejects new transactions until the `pin` arrives, and completes when these shards have none in progress. `round`
-   * names an admitted round. A drain without one is rejected.
+   * names an admitted round.
    */
-  request('drain', { code: 30, target: 'store', fields: record({ shards, round: optional(count) }), replies: [DONE] }),
+  request('drain', { code: 30, target: 'store', fields: record({ shards, round: count }), replies: [DONE] }),
   /** Ends the `drain` of a round that has failed, and closes the views that it has pinned. */
   request('end-drain', { code: 46, target: 'store', fields: record({ round: count }), replies: [DONE] }),
   /**

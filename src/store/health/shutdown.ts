@@ -101,7 +101,6 @@ export class Shutdown implements StoreService {
       clock.after(ANNOUNCE_TIMEOUT_MS, resolve)
       for (const peer of peers) {
         callStore(transport, peer, request, ANNOUNCE_TIMEOUT_MS, (reply) => {
-          // Releases that do not know this request reject it with a different code.
           if (reply?.kind === 'error' && reply.error.code === 'DRAINING') this.#markLeaving(peer)
           if (--open === 0) resolve()
         })

@@ -82,9 +82,7 @@ export class Formats {
 
   /** The format status for the next heartbeat. */
   get report(): StoreFormats {
-    // A driver of 0.7.0 raises the setting only on request, and leaders of 0.7.0 obey the setting.
-    const wanted = this.#inUse < FORMAT_BASELINE ? FORMAT_BASELINE : undefined
-    return { reads: this.reads, marked: this.#host.options.formatMark.format, wanted }
+    return { reads: this.reads, marked: this.#host.options.formatMark.format }
   }
 
   /** Handles the response of the driver on the store `driver` to the last report. */

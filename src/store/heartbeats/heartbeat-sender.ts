@@ -6,7 +6,7 @@ import {
   type StoreInfo,
   storeById,
 } from '../../../shard-map/index.ts'
-import { alignedDelayMs, FORMAT_BASELINE, type Logger, type Policy, type Timer } from '../../base/index.ts'
+import { alignedDelayMs, type Logger, type Policy, type Timer } from '../../base/index.ts'
 import { callStore, type Reply, type Request, type ShardStats, type StoreHeartbeat } from '../../protocol/index.ts'
 import type { DiskMonitor } from '../disk/disk-monitor.ts'
 import type { Readiness } from '../health/readiness.ts'
@@ -29,8 +29,6 @@ const INTERVAL_MS = 1_000
 /** Used after a failure, and while the store is unregistered or has unreported changes. */
 const EAGER_INTERVAL_MS = 100
 const REQUEST_TIMEOUT_MS = 2_000
-/** Limits the requests for the leadership of group 1, because a failed transfer blocks that group's writes. */
-const TAKEOVER_INTERVAL_MS = 3_000
 
 interface Host extends StoreContext {
   readonly disk: Pick<DiskMonitor, 'figures' | 'state' | 'isLogDisk'>
@@ -72,7 +70,6 @@ export class HeartbeatSender implements StoreService {
   #nextInitialMember = 0
   #lastResponseMs: number
   #wasAcknowledged = false
-  #takeoverMs = Number.NEGATIVE_INFINITY
 
   constructor(store: Host) {
     this.#store = store
@@ -157,7 +154,6 @@ export class HeartbeatSender implements StoreService {
         if (snapshotBytesPerSecond !== undefined)
           this.#store.budgets.limit(snapshotBytesPerSecond, repairBytesPerSecond)
         if (formats !== undefined) this.#store.formats.onResponse(formats, target ?? this.#store.id)
-        if (formats?.blockedReason !== undefined && formats.mark < FORMAT_BASELINE) this.#takeOverFrom(target)
         this.#store.time.observe(timeMs, requestedMs)
         if (map !== undefined) this.#store.learnMap(map, leaders)
         else this.#store.map.learnLeaders(leaders)
@@ -184,22 +180,6 @@ export class HeartbeatSender implements StoreService {
       callStore(transport, target, request, REQUEST_TIMEOUT_MS, (reply) => done(reply))
       transport.flush()
     }
-  }
-
-  /**
-   * Asks for the leadership of group 1. A driver of 0.7.0 neither marks nor commits the baseline format while a store
-   * is absent, and leaders of 0.7.0 reject what needs it. A driver of this release commits it at once.
-   */
-  #takeOverFrom(driver: StoreId | undefined): void {
-    const { id, replicas, options } = this.#store
-    const nowMs = options.clock.nowMs()
-    const own = replicas.get(PLACEMENT_SHARD)?.shard.replicas.find(({ store }) => store === id)
-    if (driver === undefined || own?.role !== 'voter' || nowMs - this.#takeoverMs < TAKEOVER_INTERVAL_MS) return
-    this.#takeoverMs = nowMs
-    const request: Request = { kind: 'transfer-leader', shard: PLACEMENT_SHARD, store: id }
-    // After a failure, a later response of the driver repeats the request.
-    callStore(options.transport, driver, request, REQUEST_TIMEOUT_MS, () => {})
-    options.transport.flush()
   }
 
   /** Runs once, after a response of the driver, because the map of a local replica may be out of date at startup. */

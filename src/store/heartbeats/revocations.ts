@@ -31,7 +31,6 @@
  * - A number is not of this history, after an unsafe recovery or a restore. A linearizable read that lacks it proves
  *   that. The process then ignores it, because its peers repeat it until they have read too.
  * - Stores that hear from no informed store serve the token from the shards that they can serve alone.
- *   Release 0.7.0 neither sends nor checks numbers.
  * - A store restarts: it is behind until it has the settings again, but serves gateways whose list is current.
  *
  * A lease on the list would also stop those stores, but would lock out every token while the placement group is down.

@@ -1,7 +1,6 @@
 import type { Clock, ClusterTime, MemoryBudget, Random } from '../../base/index.ts'
 import { EMPTY_BYTES, LIMITS } from '../../base/index.ts'
 import {
-  clientTooOld,
   type ErrorValue,
   errorValue,
   type Item,
@@ -168,10 +167,8 @@ export class PinnedViews implements StoreService {
   }
 
   /** Responds once these shards can reach a write barrier quickly, and keeps rejecting transactions until the pin. */
-  drain(call: Call, replicas: readonly Replica[], round: number | undefined): void {
-    if (round === undefined)
-      respondWithError(call, clientTooOld('OVERLOADED', 'a snapshot of several stores must be admitted first'))
-    else if (replicas.every(({ machine }) => machine.transactionStep === undefined)) call.respond({ kind: 'done' })
+  drain(call: Call, replicas: readonly Replica[], round: number): void {
+    if (replicas.every(({ machine }) => machine.transactionStep === undefined)) call.respond({ kind: 'done' })
     else {
       const limitMs = this.#pacer.drainLimitMs(replicas)
       const barrier = this.#setBarrier(call, replicas, limitMs, true, () => call.respond({ kind: 'done' }))

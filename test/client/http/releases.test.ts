@@ -37,8 +37,8 @@ test('clients and gateways of different releases', async (t) => {
         await using db = openHttpClient([base], {}, { ...wire, isBrowser })
         await db.put('k', release)
       }
-      for (const release of ['0.7.0', '1.0.0', 'unknown', '0.10.0']) await put(release)
-      await assert.rejects(put('0.6.9'), ({ code, reason, outcome, message }: FlotillaError) => {
+      for (const release of ['0.8.0', '1.0.0', 'unknown', '0.10.0']) await put(release)
+      await assert.rejects(put('0.7.9'), ({ code, reason, outcome, message }: FlotillaError) => {
         assert.deepEqual([code, reason, outcome], ['INVALID_ARGUMENT', undefined, 'none'])
         return message.endsWith('upgrade this client')
       })

@@ -1,4 +1,4 @@
-/** Revocations during a rolling upgrade: release 0.7.0 skips the watermark, the request extension and the record. */
+/** Revocations during a rolling upgrade. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ANY_BROKER } from '../../../tools/dev/cluster/broker-process.ts'
@@ -10,10 +10,10 @@ import { EarlierBuild, RELEASES, reasonToSkip } from '../../support/earlier-buil
 
 const WAIT_MS = 60_000
 
-test('stored tokens are revoked and used while a store of 0.7.0 leads every group', {
-  skip: reasonToSkip(RELEASES['0.7.0']),
+test('stored tokens are revoked and used while a store of 0.8.0 leads every group', {
+  skip: reasonToSkip(RELEASES['0.8.0']),
 }, async (t) => {
-  const build = new EarlierBuild(RELEASES['0.7.0'])
+  const build = new EarlierBuild(RELEASES['0.8.0'])
   t.after(() => build.remove())
   const commandOf = (id: string, file: string) => (id === 's1' ? build.command(file) : undefined)
   const config = { gateway: { tokens: TEST_TOKENS } }
@@ -54,6 +54,5 @@ test('stored tokens are revoked and used while a store of 0.7.0 leads every grou
   }
   const metrics = String((await succeed('s1', TOKEN, 'GET', '/metrics')).body)
   assert.match(metrics, /^transport_malformed_frames_total 0$/m)
-  assert.match(metrics, /^transport_replies_late_total [1-9]/m)
   cluster.assertQuiet()
 })

@@ -22,17 +22,14 @@ import { sessionForGeneration } from '../../../src/transport/index.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { conditionOf, ready, Site, type Started, stop, THREE } from './site.ts'
 
-const UNKNOWN_KIND = { code: 'INVALID_ARGUMENT', message: 'unknown kind', outcome: 'none', retryable: false } as const
-
 /** Replaces a stopped store with a process of another release, which sends no beacons. */
-function imitate(site: Site, { id, disk, store }: Started, version: string, isSupported: boolean) {
+function imitate(site: Site, { id, disk, store }: Started, version: string) {
   const description = describeAll(store, { kind: 'describe', shards: [] })
   assert(description.kind === 'describe', 'a description')
   const info = { ...description.store.info, version }
   const replies: Partial<Record<string, Reply>> = {
     describe: { ...description, store: { ...description.store, info } },
     map: { kind: 'map', map: store.map.map, leaders: {} },
-    'end-drain': isSupported ? { kind: 'done' } : { kind: 'error', error: UNKNOWN_KIND },
   }
   const session = sessionForGeneration(100, new SeededRandom(1))
   const transport = site.connect(id, { incarnation: disk.incarnation, session })
@@ -71,10 +68,9 @@ async function checkStart(site: Site, stores: readonly string[], dir?: string): 
 for (const [version, isSupported] of [
   // An application's bundle of a release up to 0.7.0 reports 0.0.0.
   ['0.0.0', false],
-  ['0.0.0', true],
   ['0.1.0', false],
-  ['0.6.0', false],
-  ['0.7.0', true],
+  ['0.7.0', false],
+  ['0.8.0', true],
   ['0.10.0-rc.1', true],
 ] as const) {
   test(`a store of ${version} that returns ${isSupported ? 'takes part' : 'is ignored and reported'}`, (t) =>
@@ -90,7 +86,7 @@ for (const [version, isSupported] of [
       ])
       await ready(s1, s2)
       const delivered = t.mock.method(s1.store, 'onItems')
-      const { transport, received } = imitate(site, first[2], version, isSupported)
+      const { transport, received } = imitate(site, first[2], version)
       let response: unknown
       for (let round = 0; round < 10; round++) {
         for (const to of ['s1', 's2']) transport.send(to, 'raft', Uint8Array.of(255))
@@ -115,7 +111,7 @@ for (const [version, isSupported] of [
     Site.run(async (site) => {
       const [s1, , s3] = await site.startAll(['s1', 's2', 's3'])
       await stop(s1, s3)
-      imitate(site, s3, version, isSupported)
+      imitate(site, s3, version)
       // Only the map of s2 names s3.
       const checked = checkStart(site, ['s2'])
       await (isSupported ? checked : assert.rejects(checked, { code: 'STORE_MISMATCH', message: /s3 \(/ }))
@@ -126,7 +122,7 @@ test('a start with data is refused beside an outdated store that is still reconn
   Site.run(async (site) => {
     const [s1, s2, s3] = await site.startAll(['s1', 's2', 's3'])
     await stop(s1, s2, s3)
-    clock.after(1_500, () => imitate(site, s3, '0.6.0', false))
+    clock.after(1_500, () => imitate(site, s3, '0.7.0'))
     await assert.rejects(checkStart(site, THREE, directoryWithData(t)), { code: 'STORE_MISMATCH' })
   }))
 
@@ -144,7 +140,7 @@ test('an outdated store that only responds to pings refuses a start, and prevent
   Site.run(async (site) => {
     const [s4] = await site.startAll(['s4'])
     await stop(s4)
-    imitate(site, s4, '0.5.0', false)
+    imitate(site, s4, '0.5.0')
     site.pinged = ['s4']
     await assert.rejects(checkStart(site, ['s1']), { code: 'STORE_MISMATCH' })
     await assert.rejects(site.start('s1', ['s1']), { code: 'STORE_MISMATCH' })

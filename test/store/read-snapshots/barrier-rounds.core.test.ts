@@ -176,16 +176,6 @@ test('transactions keep two thirds of their rate beside readers of overlapping r
   }, starts.slice(1))
 })
 
-test('a drain that was not admitted tells its client to upgrade, and blocks nothing', () =>
-  withLeaders(async (cluster, leaders) => {
-    const { store, shards } = leaders[0] ?? assert.fail()
-    const reply = await cluster.ask(store, { kind: 'drain', shards })
-    assert(reply.kind === 'error', 'the drain must be rejected')
-    assert.deepEqual([reply.error.code, reply.error.retryable, reply.error.reason], ['OVERLOADED', false, undefined])
-    assert.match(reply.error.message, /upgrade this client$/)
-    assert.equal((await cluster.leader(shards[0]?.shard ?? assert.fail())).barrier, undefined)
-  }))
-
 test('concurrent calls share one round, and closing or discarding one snapshot leaves the others intact', () =>
   withLeaders(async (cluster) => {
     const { router } = cluster

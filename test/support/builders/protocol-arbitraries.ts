@@ -275,10 +275,7 @@ export const coldRequest: fc.Arbitrary<Request> = fc.oneof(
   fc.record({ kind: fc.constant('await-barrier' as const), shard: u48 }),
   fc.record({ kind: fc.constant('await-barrier' as const), shard: u48, ticket }),
   fc.record({ kind: fc.constant('end-drain' as const), round: u32 }),
-  fc.record(
-    { kind: fc.constant('drain' as const), shards: shardsAsked, round: u32 },
-    { requiredKeys: ['kind', 'shards'] },
-  ),
+  fc.record({ kind: fc.constant('drain' as const), shards: shardsAsked, round: u32 }),
   span.chain((range) =>
     fc.record(
       {
@@ -431,10 +428,7 @@ export const coldRequest: fc.Arbitrary<Request> = fc.oneof(
       configVersion: u53,
       reserveBytes: measure,
       diskState: fc.constantFrom(...DISK_STATES),
-      formats: fc.option(
-        fc.record({ reads: fc.nat(), marked: fc.nat(), wanted: fc.option(fc.nat(), { nil: undefined }) }),
-        { nil: undefined },
-      ),
+      formats: fc.option(fc.record({ reads: fc.nat(), marked: fc.nat() }), { nil: undefined }),
       startupSettings: fc.option(
         fc.oneof(fc.nat(), fc.string()).map((value) => new Map([['placement.name', value]])),
         { nil: undefined },

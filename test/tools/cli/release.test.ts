@@ -6,7 +6,7 @@ import { sendJson, sendProblem, startFakeGateway } from '../../support/cli/fake-
 import { run } from '../../support/cli/run.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
-const UNSUPPORTED = /^error: NOT_READY: .* must run release 0\.7\.0 or later/
+const UNSUPPORTED = /^error: NOT_READY: .* must run release 0\.8\.0 or later/
 
 /** Responds to the paths in `documents`, and lacks all other routes. */
 async function startGateway(t: TestContext, documents: Readonly<Record<string, object>>) {
@@ -24,8 +24,8 @@ async function startGateway(t: TestContext, documents: Readonly<Record<string, o
 
 test('a missing route is attributed to the release only if that is an earlier one', async (t) => {
   for (const [version, error] of [
-    ['0.4.0', UNSUPPORTED],
-    ['0.7.0', /^error: NOT_READY: .* runs release 0\.7\.0, which lacks this command/],
+    ['0.7.0', UNSUPPORTED],
+    ['0.8.0', /^error: NOT_READY: .* runs release 0\.8\.0, which lacks this command/],
     ['0.10.0', /^error: ROUTE_NOT_FOUND/],
   ] as const) {
     const { endpoint } = await startGateway(t, { '/version': { version } })

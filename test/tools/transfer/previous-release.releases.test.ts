@@ -11,20 +11,19 @@ import { assertExit, startTarget } from '../../support/cli/transfer-target.ts'
 import { EarlierBuild, RELEASES, reasonToSkip } from '../../support/earlier-build.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
-test('beside release 0.7.0', { skip: reasonToSkip(RELEASES['0.7.0']) }, async (t) => {
-  const build = new EarlierBuild(RELEASES['0.7.0'])
+test('beside release 0.8.0', { skip: reasonToSkip(RELEASES['0.8.0']) }, async (t) => {
+  const build = new EarlierBuild(RELEASES['0.8.0'])
   t.after(() => build.remove())
   const previous = (...args: string[]) => promisify(execFile)(process.execPath, build.cli(...args))
   const { openStore } = await build.import<typeof Flotilla>('src/index.js')
 
-  /** A new directory of that release has cluster format 1. */
   async function withPreviousStore(t: TestContext, work: (db: Flotilla.Client, url: string) => Promise<void>) {
     const listen = `127.0.0.1:${await freePort()}`
     const db = await openStore(temporaryDirectory(t), { gateway: { listen } })
     await work(db, `http://${listen}`).finally(() => db.close())
   }
 
-  await t.test('a cluster of format 1 is backed up, restored, mirrored and compared', async (t) => {
+  await t.test('a cluster of that release is backed up, restored, mirrored and compared', async (t) => {
     const folder = temporaryDirectory(t)
     const succeed = async (...args: string[]) => assertExit(await run(args), 0)
     await withPreviousStore(t, async (source, from) => {

@@ -4,7 +4,6 @@ import { code, MADE, table } from './markdown.ts'
 
 const REASONS: Readonly<Record<NonNullable<ErrorValue['reason']>, string>> = {
   'upgrade-required': 'a store or gateway lacks the request, because it has not been upgraded yet.',
-  'format-pending': 'the cluster is adopting the format that the request needs.',
   'too-many-shards': 'a watch is too wide to be resumed over HTTP.',
   'not-an-integer': 'the value to increment is not a decimal integer.',
   'out-of-range': 'an increment would exceed its bounds.',

@@ -98,7 +98,7 @@ test('a backup discards only what its checkpoint lists, and continues if that fa
 test('a restore and a mirror wait for a pending cluster format', async (t) => {
   const [source, target, folder] = [await startFlotilla(t), await startTarget(t), temporaryDirectory(t)]
   const pending = new Set(['/admin/revisions', '/ingest', '/changes/position', '/changes'])
-  const problem = { status: 503, code: 'NOT_READY', reason: 'format-pending', retryable: true }
+  const problem = { status: 503, code: 'NOT_READY', retryable: true }
   const proxy = await startProxy(t, target, (url) => pending.delete(url) && { problem })
   await source.put('a', '1')
   await flotilla(source, 'backup', folder)
