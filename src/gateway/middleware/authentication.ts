@@ -4,6 +4,7 @@ import { FlotillaError, tokenListOutdated } from '../../protocol/index.ts'
 import { rejection } from '../failures.ts'
 import type { Exchange } from '../http/exchange.ts'
 import { TOKEN_LIST_WAIT_MS } from '../limits.ts'
+import { dryRunParameter } from '../openapi/admin-definitions.ts'
 import type { RouteDefinition } from '../openapi/route-definition.ts'
 import type { GatewayOptions } from '../options.ts'
 import type { ClusterSettings, RevocationsPort } from '../ports/settings-port.ts'
@@ -145,7 +146,7 @@ export class Authentication {
     }
   }
 
-  /** Emits an audit event once the response is sent. */
+  /** Emits an audit event once the response is sent. A dry run is no action, and has its own series in the metrics. */
   #audit(exchange: Exchange, route: RouteDefinition): void {
     exchange.whenResponded = (status) =>
       this.#services.events.emit({
@@ -153,6 +154,11 @@ export class Authentication {
         ...(route.auditLevel === undefined ? {} : { level: route.auditLevel }),
         data: auditFields(exchange, route, status),
       })
+    // An invalid query throws here, and is audited as a failed action.
+    if (route.parameters?.includes(dryRunParameter) && exchange.query.boolean('dry_run')) {
+      exchange.whenResponded = undefined
+      exchange.route += '?dry_run'
+    }
   }
 }
 
