@@ -22,6 +22,8 @@ export const TOKEN_SETTING_PREFIX = 'tokens.'
  * and every store accepts and hides it.
  */
 export const REVOCATION_SETTING = `${TOKEN_SETTING_PREFIX}revocation.latest`
+/** The hash of a revoked token, followed by the number of its revocation. See `revokedHashesIn`. */
+export const REVOKED_SETTING_PREFIX = `${TOKEN_SETTING_PREFIX}revoked.`
 /** A range whose shard boundaries are kept, followed by an id. See `keptRangesIn`. */
 export const KEPT_RANGE_SETTING_PREFIX = 'kept.'
 /** A confirmed difference between replicas, followed by an id. See `findings.ts`. */

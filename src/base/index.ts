@@ -26,6 +26,7 @@ export {
   POLICY_SETTING,
   type Policy,
   REVOCATION_SETTING,
+  REVOKED_SETTING_PREFIX,
   recordedPolicy,
   recordKindOf,
   revocationIn,

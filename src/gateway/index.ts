@@ -16,7 +16,7 @@ export type { Exchange } from './http/exchange.ts'
 export { sendChunks } from './http/large-response.ts'
 export { CALLS_MAX, type SlowPort, type SlowRequest, slowRequestOf, withoutNothing } from './http/slow-request.ts'
 export type { AccessToken, Role } from './middleware/access.ts'
-export { type StoredToken, storedTokensIn } from './middleware/stored-tokens.ts'
+export { revokedHashesIn, type StoredToken, storedTokensIn } from './middleware/stored-tokens.ts'
 export {
   absent,
   dryRunParameter,

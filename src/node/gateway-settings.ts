@@ -1,17 +1,10 @@
 /** Maps the configuration to gateway options, and applies reloads. Used by stores and storeless gateways. */
 
 import { createSecureContext } from 'node:tls'
-import {
-  bytesToLatin1,
-  type EventSink,
-  errorMessage,
-  REVOCATION_SETTING,
-  TOKEN_SETTING_PREFIX,
-  utf8Encode,
-} from '../base/index.ts'
+import { bytesToLatin1, type EventSink, errorMessage, utf8Encode } from '../base/index.ts'
 import { type Config, digestOf, readTextFile } from '../config/index.ts'
 import { renewalProblem } from '../diagnostics/index.ts'
-import type { AccessToken, Gateway, GatewayOptions, GatewayTls } from '../gateway/index.ts'
+import { type AccessToken, type Gateway, type GatewayOptions, type GatewayTls, storedTokensIn } from '../gateway/index.ts'
 import type { Condition } from '../protocol/index.ts'
 import { systemClock } from '../system/index.ts'
 import type { Transport } from '../transport/index.ts'
@@ -51,8 +44,7 @@ export function brokerConditions(
   const broker = selector?.anonymousBroker
   if (broker === undefined || gateway === undefined) return []
   const authenticates = gateway.tokenPolicy === 'required' || gateway.tls?.ca !== undefined
-  const isToken = (name: string): boolean => name.startsWith(TOKEN_SETTING_PREFIX) && name !== REVOCATION_SETTING
-  if (!authenticates && ![...settings.cache.keys()].some(isToken)) return []
+  if (!authenticates && storedTokensIn(settings.cache).size === 0) return []
   const detail = `the broker ${broker} accepts clients without credentials, which bypass the gateways' authentication`
   return [{ code: 'broker-open', detail }]
 }

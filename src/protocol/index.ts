@@ -45,6 +45,7 @@ export {
   preconditionFailed,
   staleEpoch,
   timeout,
+  tokenExpired,
   tokenListOutdated,
   tokenRevoked,
 } from './errors/error-values.ts'

@@ -71,6 +71,13 @@ function tokenProblem(text: string): string | undefined {
   return `A token cannot contain ${name}. Paste only the token, without quotes.`
 }
 
+function rejectionText({ problem }: Failure): string {
+  const reason = 'reason' in problem ? problem.reason : undefined
+  if (reason === 'token-expired') return 'The previous token has expired.'
+  if (reason === 'token-revoked') return 'The previous token was revoked.'
+  return 'The gateway rejected the previous token.'
+}
+
 class TokenDialog implements Dialog {
   readonly title = 'Token required'
   readonly #failure: Failure | undefined
@@ -94,7 +101,7 @@ class TokenDialog implements Dialog {
         },
       },
       h('p', 'This gateway requires an access token. It is kept until you close this tab.'),
-      this.#failure !== undefined && h('p.notice.bad', 'The gateway rejected the previous token.'),
+      this.#failure !== undefined && h('p.notice.bad', rejectionText(this.#failure)),
       h(
         'label.field',
         h('span', 'Token'),

@@ -7,6 +7,7 @@
  * Checking tokens is on the path of every request, and so belongs to the gateway:
  * `src/gateway/middleware/authentication.ts`, with the record's format in `stored-tokens.ts`. A revocation also
  * raises a number that reaches a gateway before any later data does: `src/store/heartbeats/revocations.ts`.
+ * It leaves the hash behind, so that the holder of the secret can be told why it is rejected.
  *
  * Invariants:
  * - The cluster never stores a secret, and no response contains a hash.

@@ -8,6 +8,7 @@ import {
   LIMITS,
   latin1ToBytes,
   REVOCATION_SETTING,
+  REVOKED_SETTING_PREFIX,
   revocationIn,
   sleep,
   TOKEN_SETTING_PREFIX,
@@ -27,6 +28,7 @@ import {
   type RouteDefinition,
   rejection,
   requestFromDriver,
+  revokedHashesIn,
   type SettingsPort,
   type StoredToken,
   storedTokensIn,
@@ -37,6 +39,8 @@ import { FlotillaError } from '../../protocol/index.ts'
 const SECRET_BYTES = 32
 /** About 2,000 tokens with one prefix each. They are part of every saved state of the placement group. */
 const STORED_BYTES_MAX = 512 * 1024
+/** The revoked tokens whose hashes are kept, at about 100 bytes each. */
+const REVOKED_MAX = 1_000
 const RETRY_MS_MAX = 100
 
 const role = z.enum(['read', 'write', 'admin'])
@@ -211,10 +215,8 @@ async function change(
     exchange.mayHaveWritten = true
     try {
       const record = [TOKEN_SETTING_PREFIX + name, value] as const
-      // The time keeps the number rising after a recovery or a restore has lost the previous one.
-      const revocation = Math.max(revocationIn(before.settings) + 1, Math.floor(clock.wallMs()))
       const isRemoval = value === null && tokens.has(name)
-      const settings = isRemoval ? [record, [REVOCATION_SETTING, revocation] as const] : [record]
+      const settings = isRemoval ? [record, ...revocationRecords(before.settings, sent, clock.wallMs())] : [record]
       const after = kept(
         await requestFromDriver(exchange, { what: 'configure', settings, expectedVersion: before.version, by }),
       )
@@ -229,6 +231,22 @@ async function change(
       await sleep(clock, random.below(RETRY_MS_MAX))
     }
   }
+}
+
+/** Raises the number of the latest revocation, and keeps the token's hash in place of the oldest one. */
+function revocationRecords(
+  settings: ReadonlyMap<string, unknown>,
+  { hash }: StoredToken,
+  wallMs: number,
+): (readonly [string, string | number | null])[] {
+  // The time keeps the number rising after a recovery or a restore has lost the previous one.
+  const revocation = Math.max(revocationIn(settings) + 1, Math.floor(wallMs))
+  const forgotten = [...revokedHashesIn(settings).keys()].slice(0, 1 - REVOKED_MAX)
+  return [
+    [REVOCATION_SETTING, revocation],
+    [REVOKED_SETTING_PREFIX + revocation, hash],
+    ...forgotten.map((name) => [name, null] as const),
+  ]
 }
 
 function isConfigured({ services }: Exchange, name: string): boolean {

@@ -122,9 +122,10 @@ export class ExchangeSet {
     for (const exchange of [...this.#open]) {
       const isStalledCall = exchange.adapter.call !== undefined && nowMs - exchange.startedMs > CALL_SLOT_MS
       if (isStalledCall && this.#open.length < this.#limits.inflightMax) exchange.releaseSlot()
+      const ended = exchange.grant?.endError(this.#clock)
       if (exchange.isAbandoned) this.#sweepAbandoned(exchange, nowMs)
-      else if (this.#hasLostAccess(exchange) && (exchange.phase === 'reading' || exchange.services.waits.has(exchange)))
-        exchange.sendError(rejection('UNAUTHENTICATED', 'the token was revoked or has expired'))
+      else if (ended !== undefined && (exchange.phase === 'reading' || exchange.services.waits.has(exchange)))
+        exchange.sendError(ended)
       else if (exchange.phase === 'reading') this.#sweepReading(exchange, nowMs)
       else if (
         (exchange.phase === 'working' || exchange.phase === 'waiting') &&
@@ -136,16 +137,12 @@ export class ExchangeSet {
     }
     if (this.#sweeps++ % SWEEPS_PER_STREAM === 0)
       for (const exchange of [...this.#streaming])
-        if (exchange.isAbandoned || this.#hasLostAccess(exchange)) exchange.abandon()
+        if (exchange.isAbandoned || exchange.grant?.endError(this.#clock) !== undefined) exchange.abandon()
     for (const [exchange, sinceMs] of this.#unfinished) {
       if (exchange.hasUnreadBody && nowMs - sinceMs <= this.#limits.stallMsMax) continue
       if (exchange.hasUnreadBody) exchange.adapter.socket?.destroy()
       this.#unfinished.delete(exchange)
     }
-  }
-
-  #hasLostAccess({ grant }: Exchange): boolean {
-    return grant?.hasEnded(this.#clock) === true
   }
 
   /** An abandoned write counts until it completes, so that disconnecting cannot bypass the limit. */

@@ -6,6 +6,7 @@ import { createHash, timingSafeEqual } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
 import { type Key, keyPrefixEnd } from '../../../shard-map/index.ts'
 import { type Clock, type KeyRange, rangeContains } from '../../base/index.ts'
+import { type ErrorValue, tokenExpired, tokenRevoked } from '../../protocol/index.ts'
 import type { Authority } from '../../router/index.ts'
 import { rejection } from '../failures.ts'
 import type { RevocationsPort } from '../ports/settings-port.ts'
@@ -71,9 +72,11 @@ export class Grant {
     this.#isRevoked = true
   }
 
-  hasEnded(clock: Pick<Clock, 'wallMs'>): boolean {
+  /** Returns why the token is no longer valid, or undefined if it is. */
+  endError(clock: Pick<Clock, 'wallMs'>): ErrorValue | undefined {
+    if (this.#isRevoked) return tokenRevoked()
     const { expiresAtMs } = this.token
-    return this.#isRevoked || (expiresAtMs !== undefined && clock.wallMs() >= expiresAtMs)
+    return expiresAtMs !== undefined && clock.wallMs() >= expiresAtMs ? tokenExpired(expiresAtMs) : undefined
   }
 
   includes(role: Role): boolean {
@@ -184,15 +187,20 @@ export class TokenSet {
 
   /** Returns undefined if the Authorization header has no known token. */
   grantOf(authorization: string | undefined): Grant | undefined {
-    const token = /^Bearer +([^ ]+)$/i.exec(authorization ?? '')?.[1]
-    if (token === undefined) return undefined
-    const offered = createHash('sha256').update(token, 'latin1').digest()
+    const offered = digestOf(authorization)
+    if (offered === undefined) return undefined
     let found: Grant | undefined
     // Always compare against every configured token, so that timing reveals nothing.
     for (const grant of this.#configured) if (timingSafeEqual(grant.token.digest, offered)) found = grant
     const stored = this.#stored.get(storedNameOf(authorization))
     return stored !== undefined && timingSafeEqual(stored.token.digest, offered) ? stored : found
   }
+}
+
+/** Returns undefined if the Authorization header has no bearer token. */
+export function digestOf(authorization: string | undefined): Buffer | undefined {
+  const token = /^Bearer +([^ ]+)$/i.exec(authorization ?? '')?.[1]
+  return token === undefined ? undefined : createHash('sha256').update(token, 'latin1').digest()
 }
 
 /** The name within a stored token. It is not secret. */

@@ -1,6 +1,6 @@
 /** Authenticates a request, checks its role, and audits administrative actions. */
 
-import { FlotillaError, tokenListOutdated } from '../../protocol/index.ts'
+import { FlotillaError, tokenListOutdated, tokenRevoked } from '../../protocol/index.ts'
 import { rejection } from '../failures.ts'
 import type { Exchange } from '../http/exchange.ts'
 import { TOKEN_LIST_WAIT_MS } from '../limits.ts'
@@ -9,10 +9,10 @@ import type { RouteDefinition } from '../openapi/route-definition.ts'
 import type { GatewayOptions } from '../options.ts'
 import type { ClusterSettings, RevocationsPort } from '../ports/settings-port.ts'
 import type { Services } from '../services.ts'
-import { type AccessToken, type Grant, type Role, StoredAuthority, storedNameOf, TokenSet } from './access.ts'
+import { type AccessToken, digestOf, type Grant, type Role, StoredAuthority, storedNameOf, TokenSet } from './access.ts'
 import { rejectCrossSite, rejectRebinding } from './cors.ts'
 import { auditFields, DenialAudit } from './denial-audit.ts'
-import { storedTokensIn, toAccessToken } from './stored-tokens.ts'
+import { revokedHashesIn, storedTokensIn, toAccessToken } from './stored-tokens.ts'
 
 /** Requests that wait for the stored tokens are not authenticated yet, so admission control does not bound them. */
 const WAITING_MAX = 256
@@ -23,6 +23,7 @@ export class Authentication {
   /** The tokens of the configuration. Without any, requests are not authenticated, whatever the cluster stores. */
   configured: readonly AccessToken[] = []
   #stored: readonly AccessToken[] = []
+  #revokedHashes: ReadonlySet<string> = new Set()
   #isConfirmed = false
   readonly #refresh: NonNullable<GatewayOptions['refreshSettings']>
   readonly #revocations: RevocationsPort
@@ -57,6 +58,7 @@ export class Authentication {
   setClusterSettings(settings: ClusterSettings, isConfirmed: boolean): void {
     this.#isConfirmed = isConfirmed
     this.#stored = [...storedTokensIn(settings)].map(toAccessToken)
+    this.#revokedHashes = new Set(revokedHashesIn(settings).values())
     this.setTokens(this.configured)
   }
 
@@ -128,9 +130,10 @@ export class Authentication {
   }
 
   #authorize(exchange: Exchange, route: RouteDefinition, grant: Grant | undefined): void {
-    if (grant === undefined || grant.hasEnded(this.#services.clock)) {
+    const ended = grant?.endError(this.#services.clock)
+    if (grant === undefined || ended !== undefined) {
       exchange.header('WWW-Authenticate', 'Bearer')
-      throw rejection('UNAUTHENTICATED', 'a valid token is required', 'Send Authorization: Bearer <token>.')
+      throw ended === undefined ? this.#unknownToken(exchange) : new FlotillaError(ended)
     }
     if (grant.authority === undefined && this.#tokens.isStored(grant))
       grant.authority = new StoredAuthority(grant, this.#revocations)
@@ -144,6 +147,13 @@ export class Authentication {
     if (grant.isScoped && route.tag === 'data' && route.checksKeys !== true) {
       throw rejection('PERMISSION_DENIED', 'this route is not available to tokens that are restricted to key prefixes')
     }
+  }
+
+  /** The lookup is by the hash of the whole secret, so neither its result nor its duration reveals a near match. */
+  #unknownToken({ requestHeaders }: Exchange): Error {
+    const hash = digestOf(requestHeaders.authorization)?.toString('hex')
+    if (hash !== undefined && this.#revokedHashes.has(hash)) return new FlotillaError(tokenRevoked())
+    return rejection('UNAUTHENTICATED', 'a valid token is required', 'Send Authorization: Bearer <token>.')
   }
 
   /** Emits an audit event once the response is sent. A dry run is no action, and has its own series in the metrics. */

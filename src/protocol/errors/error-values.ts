@@ -84,8 +84,15 @@ export function clientTooOld(code: 'INVALID_ARGUMENT' | 'OVERLOADED', descriptio
   return errorValue(code, `${description}; upgrade this client`, { hint, retryable: false })
 }
 
+const NEW_TOKEN_HINT = 'Use a new token. An administrator creates one with flotilla token create.'
+
 export function tokenRevoked(outcome: 'none' | 'unknown' = 'none'): ErrorValue {
-  return errorValue('UNAUTHENTICATED', 'the token was revoked', { outcome })
+  return errorValue('UNAUTHENTICATED', 'the token was revoked', { reason: 'token-revoked', hint: NEW_TOKEN_HINT, outcome })
+}
+
+export function tokenExpired(expiresAtMs: number): ErrorValue {
+  const message = `the token expired at ${new Date(expiresAtMs).toISOString()}`
+  return errorValue('UNAUTHENTICATED', message, { reason: 'token-expired', hint: NEW_TOKEN_HINT })
 }
 
 /** The token may be the revoked one. `leader` keeps a router's retry on the store that has rejected it. */

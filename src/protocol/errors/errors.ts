@@ -65,6 +65,7 @@ export type ErrorCode =
  * - `unique-violation`: two records would have, or have, the same value in a unique index.
  * - `invalid-record`: a record of a collection cannot be read, or cannot have its entries in an index that is being built.
  * - `index-not-ready`: a query names an index that has not been built.
+ * - `token-expired`, `token-revoked`: the request has the exact secret of a token that has ended in this way.
  */
 export const ERROR_REASONS = [
   'upgrade-required',
@@ -82,6 +83,8 @@ export const ERROR_REASONS = [
   'unique-violation',
   'invalid-record',
   'index-not-ready',
+  'token-expired',
+  'token-revoked',
 ] as const
 
 export type ErrorReason = (typeof ERROR_REASONS)[number]

@@ -352,7 +352,7 @@ test('a reload ends the grants of removed and changed tokens only', () => {
   const grants = ['reader', 'writer', 'admin'].map((secret) => before.grantOf(`Bearer ${secret}`))
   const after = new TokenSet([token('reader', 'read'), token('writer', 'read')], [], before)
   assert.deepEqual(
-    grants.map((grant) => grant?.hasEnded({ wallMs: () => 0 })),
+    grants.map((grant) => grant?.endError({ wallMs: () => 0 }) !== undefined),
     [false, true, true],
   )
   assert.equal(after.grantOf('Bearer writer')?.usage, grants[1]?.usage)

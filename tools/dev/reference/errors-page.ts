@@ -19,6 +19,8 @@ const REASONS: Readonly<Record<NonNullable<ErrorValue['reason']>, string>> = {
   'invalid-record':
     'a record of a collection cannot be read, or cannot have its entries in an index that is being built.',
   'index-not-ready': 'the query names an index that has not been built.',
+  'token-expired': 'the token has expired.',
+  'token-revoked': 'the token was revoked.',
 }
 
 export function errorsPage(): string {
