@@ -4,7 +4,13 @@ import { createSecureContext } from 'node:tls'
 import { bytesToLatin1, type EventSink, errorMessage, utf8Encode } from '../base/index.ts'
 import { type Config, digestOf, readTextFile } from '../config/index.ts'
 import { renewalProblem } from '../diagnostics/index.ts'
-import { type AccessToken, type Gateway, type GatewayOptions, type GatewayTls, storedTokensIn } from '../gateway/index.ts'
+import {
+  type AccessToken,
+  type Gateway,
+  type GatewayOptions,
+  type GatewayTls,
+  storedTokensIn,
+} from '../gateway/index.ts'
 import type { Condition } from '../protocol/index.ts'
 import { systemClock } from '../system/index.ts'
 import type { Transport } from '../transport/index.ts'

@@ -1,6 +1,7 @@
 /** The settings and dependencies from which a node is composed. */
 import type { EventSink, RpcRecorder, Tracer } from '../base/index.ts'
 import type { IsolatedHost, MachineTable } from '../executor/index.ts'
+import type { AuditLog } from '../features/audit/index.ts'
 import type { JsonValue } from '../machine/index.ts'
 import type { PlacementDefaults } from '../placement/index.ts'
 import type { ProcessInfo } from '../protocol/index.ts'
@@ -40,6 +41,8 @@ export interface NodeOptions
   /** Validates cluster-wide settings. By default, only placement settings are accepted. */
   readonly acceptsSetting?: (name: string, value: JsonValue) => boolean
   readonly events: EventSink
+  /** Passes the process's cluster changes to the audit log. Absent if the node has no gateway. */
+  readonly followChanges?: (record: AuditLog['record']) => void
   /** The application state machines that this store evaluates. */
   readonly machines?: MachineTable
   /** Runs further machines in another process. The node closes it. */
@@ -86,6 +89,6 @@ export type NodeSettings = Omit<
   | 'tracer'
   | 'openRpcLog'
   | 'acceptsSetting'
-  | 'queryDiagnostics'
+  | 'queryDiagnostics' | 'followChanges'
   | 'machines'
 >

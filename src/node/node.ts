@@ -249,6 +249,7 @@ function createStore(resources: Resources, rpc: RpcRecorder | undefined, identit
   const peers = (): StoreId[] =>
     store.map.map.stores.filter((each) => each.id !== id && each.state !== 'gone').map((each) => each.id)
   const audit = new AuditLog({ store: id, clock, events, transport, file: storage.audit, peers })
+  options.followChanges?.(audit.record)
   const store: Store = new Store({
     info: { id, address, labels, incarnation: storage.incarnation, version: VERSION, state: 'up' },
     configuredLabels: options.labels,

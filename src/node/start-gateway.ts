@@ -4,7 +4,7 @@
  */
 
 import { hostname } from 'node:os'
-import { MemoryBudget, silentLogger } from '../base/index.ts'
+import { CLUSTER_CHANGE_TYPES, MemoryBudget, silentLogger } from '../base/index.ts'
 import {
   type Config,
   defaultMemoryBytes,
@@ -26,6 +26,7 @@ import {
   Tracing,
   tokenMetrics,
 } from '../diagnostics/index.ts'
+import { ChangeReporter } from '../features/audit/index.ts'
 import { type Feeds, startFeeds } from '../features/feeds/index.ts'
 import { featureAdmin, type RouterWithFeatures, startGateway } from '../features/index.ts'
 import type { Gateway } from '../gateway/index.ts'
@@ -87,8 +88,11 @@ export async function startGatewayProcess(
   let reach: Connection | undefined
   let readiness: ReadinessEvents | undefined
   let settingsReader: SettingsReader | undefined
+  let changes: ChangeReporter | undefined
   const close = async (): Promise<void> => {
     readiness?.stop()
+    await events.flush()
+    await changes?.close()
     reach?.contact.stop()
     settingsReader?.stop()
     await reach?.router.close()
@@ -99,6 +103,8 @@ export async function startGatewayProcess(
   try {
     reach = await connectToStores(config, telemetry)
     const { contact, router, following, revocations, isOutnumbered } = reach
+    changes = new ChangeReporter(router, clock, telemetry.logger)
+    events.add({ output: { name: 'audit', write: changes.report }, types: CLUSTER_CHANGE_TYPES })
     const settings = followSettings({ config, sources }, revocations.cache, telemetry)
     settingsReader = new SettingsReader(clock, following.admin, revocations)
     contact.start(following.admin, settingsReader)

@@ -8,7 +8,7 @@
  *
  * Shutdown (`stopStore`) is not the reverse: the store gives up its leadership while the gateway still serves.
  */
-import { errorMessage, type Logger, recordKindOf } from '../base/index.ts'
+import { CLUSTER_CHANGE_TYPES, errorMessage, type Logger, recordKindOf } from '../base/index.ts'
 import { invalidArgument } from '../client/index.ts'
 import { acceptsSetting, type Config, defaultMemoryBytes, formatBytes, type SettingSource } from '../config/index.ts'
 import {
@@ -266,6 +266,7 @@ function serviceOptions(
     random: systemRandom,
     logger,
     events: withSpans(events, tracing, systemClock, systemRandom),
+    followChanges: (write) => events.add({ output: { name: 'audit', write }, types: CLUSTER_CHANGE_TYPES }),
     tracer: tracing,
     acceptsSetting: (name, value) => recordKindOf(name)?.isWritable ?? acceptsSetting(name, value),
     queryDiagnostics: diagnostics.query,

@@ -29,8 +29,8 @@ export const AUDIT_MUTANTS: readonly Mutant[] = [
   {
     id: 'evict audit records by age alone',
     area: 'audit',
-    file: 'src/features/audit/store/table.ts',
-    before: 'const name = classOf(record.total)',
+    file: 'src/features/audit/store/eviction.ts',
+    before: 'const name = classOf(item)',
     after: "const name = ''",
     breaks: 'routine deletes do not displace larger ones or those of other tokens',
   },

@@ -1,13 +1,16 @@
 /**
- * The audit log of range deletes and queue purges. One such request can remove any amount of data, so its record must
- * outlive the client, the gateway and the store that served it.
+ * The audit log of range deletes, queue purges and changes of the whole cluster. Their records must outlive the client,
+ * the gateway and the store that served them.
  *
- * The leader records a request before it proposes it, and adds the count when it replies. This covers clients of every
- * release, and a client that dies halfway. Anti-entropy then copies the entry to every store, and each saves its copy.
+ * The leader records a delete before it proposes it, and adds the count when it replies. This covers clients of every
+ * release, and a client that dies halfway. A cluster change, such as a new setting, is an event that its process has
+ * emitted (`base/cluster-changes.ts`): a store records its own, and a storeless gateway sends them to the stores
+ * (`job.ts`). Anti-entropy then copies both kinds to every store, and each saves its copy.
  *
  * Invariants:
- * - No delete waits for the audit log.
+ * - No request waits for the audit log.
  * - Only its creator changes the entry of a delete, so copies merge by keeping the highest version.
+ * - A cluster change is immutable and keeps the id of its event, by which lists show it once.
  *
  * A failed write of the file is retried while the entries are served from memory, and the other stores replace a lost
  * copy.
@@ -16,4 +19,5 @@
  * has the rules of grouping, the schedule of the exchanges and the files.
  */
 
+export { ChangeReporter } from './job.ts'
 export { AuditLog } from './store/audit-log.ts'

@@ -87,7 +87,11 @@ export function clientTooOld(code: 'INVALID_ARGUMENT' | 'OVERLOADED', descriptio
 const NEW_TOKEN_HINT = 'Use a new token. An administrator creates one with flotilla token create.'
 
 export function tokenRevoked(outcome: 'none' | 'unknown' = 'none'): ErrorValue {
-  return errorValue('UNAUTHENTICATED', 'the token was revoked', { reason: 'token-revoked', hint: NEW_TOKEN_HINT, outcome })
+  return errorValue('UNAUTHENTICATED', 'the token was revoked', {
+    reason: 'token-revoked',
+    hint: NEW_TOKEN_HINT,
+    outcome,
+  })
 }
 
 export function tokenExpired(expiresAtMs: number): ErrorValue {

@@ -1,12 +1,19 @@
 /** A store's copy of the audit log, which it saves and exchanges with the other stores. */
-import { alignedDelayMs, type Clock, type EventSink, type Timer } from '../../../base/index.ts'
+import {
+  alignedDelayMs,
+  type Clock,
+  type EventSink,
+  isClusterChange,
+  present,
+  type Timer,
+} from '../../../base/index.ts'
 import { callStore, type Reply } from '../../../protocol/index.ts'
 import type { SmallRecord } from '../../../storage/index.ts'
 import type { Call } from '../../../store/index.ts'
 import type { Transport } from '../../../transport/index.ts'
 import { deletedBy, deletionOf } from './deletion.ts'
-import { type Cursor, parseContents, parseQuery, parseReply } from './documents.ts'
-import { type Entry, eventOf, mayHaveDeleted } from './entry.ts'
+import { type Cursor, parseChanges, parseContents, parseQuery, parseReply } from './documents.ts'
+import { type Change, type Contents, type Entry, eventOf, mayHaveDeleted } from './entry.ts'
 import { AuditRecorder } from './recorder.ts'
 import { AuditTable, recordRestore } from './table.ts'
 
@@ -66,9 +73,9 @@ export class AuditLog {
     const stored = parseContents(JSON.parse(options.file?.read() ?? 'null'))
     if (stored !== undefined) this.#table.merge(stored)
     this.#saved = this.#table.sequence
-    const { entries } = this.#table.changesAfter(0)
-    this.#savedVersions = versionsOf(entries)
-    this.#unresolved = unresolvedOf(entries)
+    const contents = this.#table.changesAfter(0)
+    this.#savedVersions = versionsOf(contents)
+    this.#unresolved = unresolvedOf(contents.entries)
     this.#changed()
   }
 
@@ -78,6 +85,13 @@ export class AuditLog {
     if (deletion === undefined) return undefined
     const end = this.#recorder.begin(deletion)
     return (reply) => end(deletedBy(reply))
+  }
+
+  /** Takes this process's events of the types `CLUSTER_CHANGE_TYPES`. */
+  readonly record = (events: readonly Change[]): void => {
+    // Parsing cuts long texts, as it does for the other stores.
+    this.#table.changes.merge(present(parseChanges({ changes: events.filter(isClusterChange) }), 'valid events'))
+    this.#publish()
   }
 
   /** Serves a store's exchange, or a gateway's report or listing. Resolves with undefined if the query is invalid. */
@@ -96,6 +110,10 @@ export class AuditLog {
       this.#publish()
       return {}
     }
+    if ('changes' in data) {
+      this.record(data.changes)
+      return {}
+    }
     await this.#synchronise(this.#options.peers())
     const records = table
       .records()
@@ -106,7 +124,9 @@ export class AuditLog {
         const event = eventOf(total)
         return { id: total.id, ts: event.data.startedAt, level: 'info', store: total.store, ...event }
       })
-    return { records, discardedMs: table.discardedMs }
+    const { changes, discardedChanges } = table.changes.after(0)
+    const selected = changes.filter(({ type, ts }) => data.types.includes(type) && Date.parse(ts) >= data.sinceMs)
+    return { records, discardedMs: table.discardedMs, changes: selected, discardedChanges }
   }
 
   /** Call it after the store has stopped, and before the transport closes. */
@@ -149,7 +169,7 @@ export class AuditLog {
       ({ id, startedMs }) => this.#isClosed || !unresolved.has(id) || this.#unresolved.get(id) === startedMs,
     )
     this.#unresolved = unresolved
-    const versions = versionsOf(entries)
+    const versions = versionsOf({ ...contents, entries })
     try {
       if (versions !== this.#savedVersions) await this.#options.file?.write(JSON.stringify({ ...contents, entries }))
       this.#savedVersions = versions
@@ -242,9 +262,10 @@ export class AuditLog {
   }
 }
 
-/** Identifies the state of the entries that are listed. */
-function versionsOf(entries: readonly Entry[]): string {
-  return JSON.stringify(entries.filter(mayHaveDeleted).map(({ id, version }) => [id, version]))
+/** Identifies the state of the entries and changes that are listed. */
+function versionsOf({ entries, changes }: Contents): string {
+  const versions = entries.filter(mayHaveDeleted).map(({ id, version }) => [id, version])
+  return JSON.stringify([versions, changes?.map(({ id }) => id)])
 }
 
 function unresolvedOf(entries: readonly Entry[]): Map<string, number> {

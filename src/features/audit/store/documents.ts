@@ -3,7 +3,7 @@
  * Every embedded store loads this file, so it does not use zod, which would add a fifth to the time of a short script.
  */
 import { ORIGIN_CHARS_MAX } from '../../../protocol/index.ts'
-import type { Contents, Entry } from './entry.ts'
+import type { Change, Contents, Entry } from './entry.ts'
 import type { RestoreReport } from './table.ts'
 
 /** A position in the changes of one run of a store. */
@@ -30,6 +30,13 @@ interface Listing {
   readonly limit: number
 }
 
+interface ChangeReport {
+  readonly changes: Change[]
+}
+
+/** Longer texts of a change are cut, so that one change cannot displace all others. */
+const TEXT_CHARS_MAX = 8_192
+
 const INVALID = Symbol('invalid')
 type Parser<T> = (value: unknown) => T | typeof INVALID
 
@@ -48,6 +55,10 @@ function oneOf<const T>(...allowed: T[]): Parser<T> {
 
 function nullable<T>(parse: Parser<T>): Parser<T | null> {
   return (value) => (value === null ? null : parse(value))
+}
+
+function optional<T>(parse: Parser<T>): Parser<T | undefined> {
+  return (value) => (value === undefined ? undefined : parse(value))
 }
 
 function array<T>(parse: Parser<T>): Parser<T[]> {
@@ -91,7 +102,7 @@ const entry = object<Entry>({
   requestId: nullable(string),
   token: nullable(string),
   state: nullable(string),
-  retryId: (value) => (value === undefined ? undefined : string(value)),
+  retryId: optional(string),
   id: string,
   version: integer(),
   store: string,
@@ -100,7 +111,30 @@ const entry = object<Entry>({
   deleted: integer(0),
   unresolved: integer(0),
 })
-const contents = object<Contents>({ format: oneOf(1), discardedMs: time, entries: array(entry) })
+const change = object<Change>({
+  id: string,
+  ts: (value) => (typeof value === 'string' && time(Date.parse(value)) !== INVALID ? value : INVALID),
+  level: oneOf('info', 'warn', 'error'),
+  type: string,
+  store: string,
+  group: optional(number),
+  term: optional(number),
+  index: optional(number),
+  peer: optional(string),
+  traceId: optional(string),
+  data(value) {
+    if (typeof value !== 'object' || value === null) return INVALID
+    const cut = (field: unknown): unknown => (typeof field === 'string' ? field.slice(0, TEXT_CHARS_MAX) : field)
+    return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, cut(field)]))
+  },
+})
+const contents = object<Contents>({
+  format: oneOf(1),
+  discardedMs: time,
+  entries: array(entry),
+  changes: optional(array(change)),
+  discardedChanges: optional(array(object({ type: string, untilMs: time }))),
+})
 const cursor = object<Cursor>({ instance: string, sequence: integer() })
 const restore = object<RestoreReport>({
   id: truncated,
@@ -122,8 +156,9 @@ const parseListing = orUndefined(
 
 /** These return undefined for an invalid document. */
 export const parseContents = orUndefined(contents)
+export const parseChanges = orUndefined(object<ChangeReport>({ changes: array(change) }))
 export const parseReply = orUndefined(object<ExchangeReply>({ contents, cursor }))
 
-export function parseQuery(query: unknown): Exchange | { restore: RestoreReport } | Listing | undefined {
-  return parseExchange(query) ?? parseRestore(query) ?? parseListing(query)
+export function parseQuery(query: unknown): Exchange | { restore: RestoreReport } | ChangeReport | Listing | undefined {
+  return parseExchange(query) ?? parseRestore(query) ?? parseChanges(query) ?? parseListing(query)
 }

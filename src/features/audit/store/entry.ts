@@ -1,10 +1,13 @@
 /**
  * The format of the audit log. An entry is one store's share of a delete, and a record is the entries of all stores.
+ * A change is a copy of an event that has changed the whole cluster.
  *
- *   audit.0, audit.1   a `FileRecord` of JSON: { format: 1, discardedMs, entries }
+ *   audit.0, audit.1   a `FileRecord` of JSON: { format: 1, discardedMs, entries, changes, discardedChanges }
  *
  * Stores exchange the same document. Times are Unix milliseconds on the clock of the entry's store.
+ * Release 0.8.0 omits the last two fields, and ignores them.
  */
+import type { LogLevel } from '../../../base/index.ts'
 import { ORIGIN_CHARS_MAX } from '../../../protocol/index.ts'
 
 /** Entries with the same subject belong to one record unless they are further apart than this. */
@@ -41,7 +44,29 @@ export interface Entry extends Subject {
   readonly unresolved: number
 }
 
-export interface Contents {
+export interface Change {
+  readonly id: string
+  /** ISO 8601. */
+  readonly ts: string
+  readonly level: LogLevel
+  readonly type: string
+  /** The store or storeless gateway that emitted it. */
+  readonly store: string
+  readonly group?: number
+  readonly term?: number
+  readonly index?: number
+  readonly peer?: string
+  readonly traceId?: string
+  readonly data: Readonly<Record<string, unknown>>
+}
+
+export interface ChangeContents {
+  readonly changes?: readonly Change[]
+  /** The time of the newest change of each type that was evicted. */
+  readonly discardedChanges?: readonly { readonly type: string; readonly untilMs: number }[]
+}
+
+export interface Contents extends ChangeContents {
   readonly format: 1
   /** The end of the newest record that was evicted, or 0. */
   readonly discardedMs: number

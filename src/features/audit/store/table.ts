@@ -1,4 +1,5 @@
 /** A store's bounded copy of the audit log. Merging is idempotent, so entries may arrive repeatedly and in any order. */
+import { ChangeTable } from './change-table.ts'
 import {
   type Contents,
   type Entry,
@@ -9,6 +10,7 @@ import {
   subjectKey,
   sumOf,
 } from './entry.ts'
+import { evictionOrder } from './eviction.ts'
 
 const ENTRIES_MAX = 1_000
 const BYTES_MAX = 256 * 1024
@@ -29,9 +31,11 @@ interface AuditRecord {
 }
 
 export class AuditTable {
-  /** Counts the changes of this copy. */
+  /** Counts the updates of this copy. */
   sequence = 0
   discardedMs = 0
+  /** It has a limit of its own, so that deletes and cluster changes never displace each other. */
+  readonly changes = new ChangeTable(() => ++this.sequence)
   readonly #rows = new Map<string, Row>()
   #bytes = 0
 
@@ -45,7 +49,8 @@ export class AuditTable {
     return this.#rows.get(id)?.entry
   }
 
-  merge({ entries, discardedMs }: Contents): void {
+  merge({ entries, discardedMs, ...changes }: Contents): void {
+    this.changes.merge(changes)
     this.discardedMs = Math.max(this.discardedMs, discardedMs)
     for (const entry of entries) this.#accept(entry)
     this.#evict()
@@ -54,7 +59,7 @@ export class AuditTable {
   changesAfter(sequence: number): Contents {
     this.#evict()
     const entries = [...this.#rows.values()].filter((row) => row.sequence > sequence).map(({ entry }) => entry)
-    return { format: 1, discardedMs: this.discardedMs, entries }
+    return { format: 1, discardedMs: this.discardedMs, entries, ...this.changes.after(sequence) }
   }
 
   /** By start time, newest first. An entry without effect is a record of its own. */
@@ -92,22 +97,12 @@ export class AuditTable {
     return this.#rows.size <= ENTRIES_MAX && this.#bytes <= BYTES_MAX
   }
 
-  /**
-   * Evicts the oldest records of the class that takes the most space, so that routine deletes displace only their like.
-   * A record is evicted whole, because the rest of it would show too late a start.
-   */
+  /** A record is evicted whole, because the rest of it would show too late a start. */
   #evict(): void {
     if (this.#fits) return
-    const used = new Map<string, number>()
-    const ranked = this.records()
-      .sort((a, b) => b.total.endedMs - a.total.endedMs)
-      .map((record) => {
-        const name = classOf(record.total)
-        const newerBytes = used.get(name) ?? 0
-        used.set(name, newerBytes + record.bytes * (mayHaveDeleted(record.total) ? 1 : EMPTY_ENTRY_WEIGHT))
-        return { record, newerBytes }
-      })
-    for (const { record } of ranked.sort((a, b) => a.newerBytes - b.newerBytes).reverse()) {
+    const records = this.records().sort((a, b) => b.total.endedMs - a.total.endedMs)
+    const weightOf = ({ bytes, total }: AuditRecord): number => bytes * (mayHaveDeleted(total) ? 1 : EMPTY_ENTRY_WEIGHT)
+    for (const record of evictionOrder(records, ({ total }) => classOf(total), weightOf)) {
       if (this.#fits) return
       for (const { id } of record.entries) this.#rows.delete(id)
       this.#bytes -= record.bytes

@@ -5,7 +5,7 @@ import type { Exchange } from '../../http/exchange.ts'
 import { dryRunParameter, operating } from '../../openapi/admin-definitions.ts'
 import type { RouteDefinition } from '../../openapi/route-definition.ts'
 import { validatedBody } from '../../openapi/validated-body.ts'
-import { queryAuditLog } from '../diagnostics/audit-records.ts'
+import { queryAuditLog } from '../diagnostics/audit-log.ts'
 import { targetStores } from '../diagnostics/fan-out.ts'
 
 const report = z.strictObject({

@@ -1,50 +1,11 @@
-import type { Exchange } from '../../http/exchange.ts'
+/** Matches the records of the audit log with the emitted events that they stand for. */
 import type { EventQuery, EventView } from '../../ports/history-port.ts'
-import type { MissingStore } from './fan-out.ts'
+import { DELETION_TYPES } from './audit-log.ts'
 
-const AUDIT_TYPES = ['range_deleted', 'queue_purged']
-/** Leaves the store time to collect the latest entries from the others. */
-const AUDIT_TIMEOUT_MS = 1_500
 /** If the clocks of a gateway and a leader differ by more, a delete may be listed twice. */
 const CLOCK_SKEW_MS = 5_000
 /** Shards keep deduplication records for this long. A later request with the same key is a new delete. */
 const DEDUPLICATION_MS = 11 * 60_000
-
-export interface AuditResponse {
-  /** By start time and id, descending. */
-  readonly records?: readonly EventView[]
-  readonly discardedMs?: number
-  /** Present if no store has served the query. */
-  readonly missing?: readonly MissingStore[]
-}
-
-/** Every store has the whole log, so the first response suffices. */
-export async function queryAuditLog(
-  exchange: Exchange,
-  stores: readonly string[],
-  query: object,
-): Promise<AuditResponse> {
-  const missing: MissingStore[] = []
-  for (const store of stores) {
-    const timeoutMs = Math.min(AUDIT_TIMEOUT_MS, exchange.remainingMs)
-    try {
-      return (await exchange.services.router.admin.queryDiagnostics(store, 'audit', query, {
-        timeoutMs,
-      })) as AuditResponse
-    } catch (error) {
-      missing.push({ store, reason: `its audit log could not be read: ${String(error)}` })
-    }
-  }
-  return { missing }
-}
-
-/** Returns undefined if no record can pass the filter. */
-export function auditQueryOf(filter: EventQuery, only: string | undefined): object | undefined {
-  const { group, level, peer, sinceMs = 0 } = filter
-  const types = AUDIT_TYPES.filter((type) => filter.types?.includes(type) !== false)
-  if (types.length === 0 || group !== undefined || level === 'warn' || level === 'error') return undefined
-  return { types, stores: [only, peer].filter((store) => store !== undefined), sinceMs, limit: 2 ** 31 }
-}
 
 interface TimedRecord {
   readonly record: EventView
@@ -55,11 +16,14 @@ interface TimedRecord {
 export class AuditRecords {
   readonly #byCall: Map<string, TimedRecord[]>
   readonly #byRetryId: Map<unknown, TimedRecord[]>
+  readonly #changeIds: ReadonlySet<string>
   readonly #listsShares: boolean
 
   constructor(records: readonly EventView[], { types }: EventQuery) {
     this.#listsShares = types?.includes('deletion_recorded') === true
-    const timed = records.map((record) => ({
+    const isDeletion = ({ type }: EventView): boolean => DELETION_TYPES.includes(type)
+    this.#changeIds = new Set(records.filter((record) => !isDeletion(record)).map(({ id }) => id))
+    const timed = records.filter(isDeletion).map((record) => ({
       record,
       fromMs: Date.parse(record.ts),
       toMs: Date.parse(String(record.data.endedAt ?? record.ts)),
@@ -71,7 +35,7 @@ export class AuditRecords {
 
   replaces(event: EventView): boolean {
     if (event.type === 'deletion_recorded') return !this.#listsShares && this.#includesShare(event)
-    if (event.type !== 'range_deleted') return false
+    if (event.type !== 'range_deleted') return this.#changeIds.has(event.id)
     const repeated = overlapping(event, DEDUPLICATION_MS, this.#byRetryId.get(event.data.retryId))
     return repeated.length > 0 || this.#recordsOf(event).length > 0
   }

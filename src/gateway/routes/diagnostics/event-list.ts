@@ -1,10 +1,11 @@
-/** Merges the event histories of all stores with the cluster's audit log of deletes. */
+/** Merges the event histories of all stores with the cluster's audit log. */
 
-import { LIMITS } from '../../../base/index.ts'
+import { CLUSTER_CHANGE_TYPES, LIMITS } from '../../../base/index.ts'
 import type { EventsDocument } from '../../documents/index.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import type { EventQuery, EventsPort, EventView } from '../../ports/history-port.ts'
-import { AuditRecords, type AuditResponse, auditQueryOf, queryAuditLog } from './audit-records.ts'
+import { AUDIT_TYPES, type AuditListing, isNewer, listAuditLog } from './audit-log.ts'
+import { AuditRecords } from './audit-records.ts'
 import { type EventCursor, encodeEventCursor } from './event-cursor.ts'
 import { type MissingStore, queryStores, targetStores } from './fan-out.ts'
 
@@ -21,7 +22,7 @@ export interface EventsRequest {
   /** The store whose events are wanted; undefined for all of them. */
   readonly only: string | undefined
   readonly cursor: EventCursor | undefined
-  /** A stream replays only what it could have delivered live, which excludes the audit log. */
+  /** A stream replays only events that were emitted, which excludes the audit log's records of deletes. */
   readonly isReplay?: boolean
 }
 
@@ -32,7 +33,7 @@ export async function eventsOfAll(exchange: Exchange, request: EventsRequest): P
   const pagers = stores.map((store) => new HistoryPager(exchange, port, filter, store, positions.get(store)))
   // One more event shows whether the list is complete.
   await Promise.all(pagers.map((pager) => pager.fetch(limit + 1)))
-  const { records = [], discardedMs = 0, missing = [] } = await readAuditLog(exchange, request, pagers)
+  const { records, discardedMs, missing } = await readAuditLog(exchange, request, pagers)
   const audit = new AuditRecords(records, filter)
   const remaining = records.filter((record) => isWithinBounds(record, request))
   const { events, lastRecord, truncated } = await merge(pagers, remaining, audit, limit)
@@ -50,10 +51,10 @@ export async function eventsOfAll(exchange: Exchange, request: EventsRequest): P
   }
 }
 
-function isWithinBounds({ ts, id }: EventView, { filter, cursor }: EventsRequest): boolean {
-  if (filter.untilMs !== undefined && Date.parse(ts) > filter.untilMs) return false
+function isWithinBounds(record: EventView, { filter, cursor }: EventsRequest): boolean {
+  if (filter.untilMs !== undefined && Date.parse(record.ts) > filter.untilMs) return false
   const last = cursor?.record
-  return last === undefined || ts < last.ts || (ts === last.ts && id < last.id)
+  return last === undefined || isNewer(last, record)
 }
 
 /** Takes the newest `limit` items. Each store's order is preserved, even if its clock jumped. */
@@ -84,11 +85,12 @@ async function merge(
   }
 }
 
-/** Returns undefined if no pager has an event that is newer than `record`. */
+/** Returns undefined if no pager has an event that is at least as new as `record`. */
 function newestPager(pagers: readonly HistoryPager[], record: EventView | undefined): HistoryPager | undefined {
   let newest: HistoryPager | undefined
-  for (const pager of pagers) if ((pager.head?.ts ?? '') > ((newest?.head ?? record)?.ts ?? '')) newest = pager
-  return newest
+  for (const pager of pagers) if ((pager.head?.ts ?? '') > (newest?.head?.ts ?? '')) newest = pager
+  const head = newest?.head
+  return head === undefined || (record !== undefined && isNewer(record, head)) ? undefined : newest
 }
 
 /** Returns a warning if the list has only part of the matches. */
@@ -99,22 +101,20 @@ export function omissionsOf(
   const advice = isReplay ? 'to list the older ones, use --all instead of -f' : 'flotilla events --all lists every page'
   const omissions = [
     truncated && `only the newest ${events.length} matching events are shown; ${advice}`,
-    discardedUntil && `the audit log has discarded some of the deletes and purges up to ${discardedUntil}`,
+    discardedUntil && `the audit log has discarded some of its records up to ${discardedUntil}`,
   ]
   return omissions.filter(Boolean).join('; ') || undefined
 }
 
-async function readAuditLog(
+function readAuditLog(
   exchange: Exchange,
   { filter, only, hasStore, isReplay }: EventsRequest,
   pagers: readonly HistoryPager[],
-): Promise<AuditResponse> {
-  const query = auditQueryOf(filter, only)
-  if (isReplay || query === undefined) return {}
-  const stores = pagers
+): Promise<AuditListing> {
+  const reachable = pagers
     .filter(({ store, hasResponded }) => hasResponded && (hasStore || store !== exchange.services.storeId))
     .map(({ store }) => store)
-  return await queryAuditLog(exchange, stores, query)
+  return listAuditLog(exchange, { types: isReplay ? CLUSTER_CHANGE_TYPES : AUDIT_TYPES, filter, only, reachable })
 }
 
 interface Batch {

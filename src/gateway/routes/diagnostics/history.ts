@@ -3,7 +3,7 @@
  * restarts and setting changes on the same time axis.
  */
 import { z } from 'zod'
-import { type CsvValue, csvText, FIGURE_NAMES, FIGURES, type FigureName } from '../../../base/index.ts'
+import { type CsvValue, csvText, type EventType, FIGURE_NAMES, FIGURES, type FigureName } from '../../../base/index.ts'
 import type { HistoryDocument } from '../../documents/index.ts'
 import { invalidArgument } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
@@ -11,6 +11,7 @@ import { operating } from '../../openapi/admin-definitions.ts'
 import type { Handler, RouteDefinition } from '../../openapi/route-definition.ts'
 import type { GatewayOptions } from '../../options.ts'
 import type { EventView, QueryDiagnostics } from '../../ports/history-port.ts'
+import { listAuditLog } from './audit-log.ts'
 import { sendCsv, wantsCsv } from './events.ts'
 import { queryStores } from './fan-out.ts'
 import * as schemas from './schemas.ts'
@@ -29,6 +30,15 @@ const STEPS_MS = [
   20_000,
   30_000,
   ...[1, 2, 4, 10, 20, 30, 60, 120, 240, 720, 1_440, 2_880, 10_080, 20_160].map((count) => count * MINUTE_MS),
+]
+
+/** The marks that the audit log supplies, also for stores that have left and for storeless gateways. */
+const CHANGE_MARKS: readonly EventType[] = [
+  'config_changed',
+  'formats_raised',
+  'operator_finished',
+  'token_created',
+  'token_revoked',
 ]
 
 interface Axis {
@@ -84,28 +94,28 @@ export function showHistory(recall: QueryDiagnostics | undefined): Handler {
     const names = namesOf(exchange)
     const isCsv = wantsCsv(exchange)
     const axis = axisOf(exchange)
-    const { answers, missing } = await queryStores(
-      exchange,
-      recall,
-      'history',
-      { ...axis, names },
-      exchange.query.text('store'),
-    )
+    const only = exchange.query.text('store')
+    const { answers, missing } = await queryStores(exchange, recall, 'history', { ...axis, names }, only)
+    const audit = await listAuditLog(exchange, {
+      types: isCsv ? [] : CHANGE_MARKS,
+      filter: { sinceMs: axis.fromMs },
+      only,
+      reachable: answers.map(({ store }) => store),
+    })
     const histories = answers
       .map(({ store, document }) => ({ store, ...(document as StoreHistory) }))
       .sort((left, right) => (left.store < right.store ? -1 : 1))
+    const changes = audit.records.filter(({ ts }) => Date.parse(ts) <= axis.untilMs).reverse()
+    const changeIds = new Set(changes.map(({ id }) => id))
+    const others = histories.flatMap(({ marks = [] }) => marks).filter(({ id }) => !changeIds.has(id))
     const history: HistoryDocument = {
       from: new Date(axis.fromMs).toISOString(),
       to: new Date(axis.fromMs + axis.steps * axis.stepMs).toISOString(),
       stepSeconds: axis.stepMs / 1000,
       units: Object.fromEntries(names.map((name) => [name, FIGURES[name].unit])),
       stores: histories.map(({ store, figures = {} }) => ({ store, figures })),
-      marks: marksOf(
-        histories.flatMap(({ marks = [] }) => marks),
-        axis.fromMs,
-        axis.stepMs,
-      ),
-      missing,
+      marks: marksOf([...others, ...changes], axis.fromMs, axis.stepMs),
+      missing: [...missing, ...audit.missing],
     }
     if (isCsv) sendCsv(exchange, csvOf(history, names), missing)
     else exchange.sendJson(200, history)
@@ -202,6 +212,10 @@ function textOf({ type, store, group, peer, data }: EventView, shards: string): 
     }
     case 'config_changed':
       return `settings changed: ${String(data.changes)}`
+    case 'token_created':
+      return `token ${String(data.name)} created`
+    case 'token_revoked':
+      return `token ${String(data.name)} revoked`
     case 'node_started':
       return `${store} started, version ${String(data.version)}`
     case 'node_stopping':
