@@ -89,6 +89,7 @@ export type NodeSettings = Omit<
   | 'tracer'
   | 'openRpcLog'
   | 'acceptsSetting'
-  | 'queryDiagnostics' | 'followChanges'
+  | 'queryDiagnostics'
+  | 'followChanges'
   | 'machines'
 >

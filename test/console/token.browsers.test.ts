@@ -201,6 +201,43 @@ test('a prefix token lands on its keys, is told its prefixes, and makes no forbi
   assert.deepEqual((await admin<{ events: EventRow[] }>('GET', '/events?type=admin_refused')).events, [])
 })
 
+test('the sign-in says that a token has expired', { skip }, async (t) => {
+  const { page, admin, signIn } = await start(t)
+  const { token } = await admin<{ token: string }>('POST', '/admin/tokens', {
+    name: 'ops',
+    role: 'admin',
+    expiresIn: 1,
+  })
+  await signIn('', token)
+  await page.getByRole('dialog').getByText('The previous token has expired.').waitFor()
+})
+
+test('a cancelled dialog leaves no audit record', { skip }, async (t) => {
+  const { base, page, admin, signIn } = await start(t)
+  await admin('POST', '/admin/tokens', { name: 'acme', role: 'read' })
+  const cancel = async (action: string): Promise<void> => {
+    const previewed = page.waitForResponse(/dry_run=true/)
+    await click(page, `${action} …`)
+    await previewed
+    await click(page, 'Cancel')
+  }
+  await signIn('settings', ROOT)
+  await page.getByRole('link', { name: 'Tokens' }).click()
+  await cancel('Revoke')
+  await page.goto(`${base}/console#/stores/s1`)
+  await cancel('Decommission')
+  await page.goto(`${base}/console#/shards/2`)
+  await cancel('Split')
+  const { events } = await admin<{ events: EventRow[] }>('GET', '/events?type=admin_action&level=info')
+  assert.deepEqual(
+    events.map(({ data }) => data.action),
+    ['createToken'],
+  )
+  await page.goto(`${base}/console#/events`)
+  await page.getByText('createToken').first().waitFor()
+  assert.equal(await page.getByText(/revokeToken|decommission|split/).count(), 0)
+})
+
 test('the console stops polling when its token is revoked', { skip }, async (t) => {
   const { page, admin, signIn } = await start(t)
   const { token } = await admin<{ token: string }>('POST', '/admin/tokens', { name: 'ops', role: 'admin' })
@@ -208,7 +245,7 @@ test('the console stops polling when its token is revoked', { skip }, async (t) 
   await signIn('', token)
   await page.locator('.health', { hasText: /Healthy.*live/ }).waitFor()
   await admin('DELETE', '/admin/tokens/ops')
-  await page.getByText('The gateway rejected the previous token.').waitFor()
+  await page.getByText('The previous token was revoked.').waitFor()
   await page.keyboard.press('Escape')
   await page.getByText('Enter an access token').waitFor()
   const requests: string[] = []

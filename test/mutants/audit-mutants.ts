@@ -1,4 +1,4 @@
-/** Mutants of the audit log of range deletes and queue purges. */
+/** Mutants of the audit log of range deletes, queue purges and cluster changes. */
 import type { Mutant } from './mutant.ts'
 
 export const AUDIT_MUTANTS: readonly Mutant[] = [
@@ -49,6 +49,14 @@ export const AUDIT_MUTANTS: readonly Mutant[] = [
     before: 'table.get(id)?.startedMs ?? ',
     after: '',
     breaks: 'the start time of a restore precedes every effect',
+  },
+  {
+    id: 'save the audit log only for deletes',
+    area: 'audit',
+    file: 'src/features/audit/store/audit-log.ts',
+    before: '[versions, changes?.map(({ id }) => id)]',
+    after: '[versions, changes?.slice(0, 0)]',
+    breaks: 'a cluster change outlives the store that took it',
   },
   {
     id: 'log the range of a delete',

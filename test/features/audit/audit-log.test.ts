@@ -1,15 +1,17 @@
-/** The audit log of range deletes and queue purges, on whole stores in virtual time. */
+/** The audit log of range deletes, queue purges and cluster changes, on whole stores in virtual time. */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type EventRecord, silentLogger } from '../../../src/base/index.ts'
 import { RouterClient } from '../../../src/client/index.ts'
-import { startGateway } from '../../../src/features/index.ts'
+import { ChangeReporter } from '../../../src/features/audit/index.ts'
+import { featureAdmin, startGateway } from '../../../src/features/index.ts'
 import type { EventView } from '../../../src/gateway/index.ts'
 import { encodeKvCommand } from '../../../src/machine/index.ts'
 import { composeNode, type Node } from '../../../src/node/index.ts'
 import { callStore } from '../../../src/protocol/index.ts'
+import { createRouter } from '../../../src/router/create-router.ts'
 import { MemoryDisk, MemoryFormatMark, MemoryLog } from '../../../src/storage/index.ts'
 import { RAFT_SETTINGS_DEFAULT } from '../../../src/store/index.ts'
 import { systemClock, systemRandom } from '../../../src/system/adapters.ts'
@@ -28,6 +30,7 @@ class Cluster {
   readonly files = new Map<string, string>()
   readonly emitted: EventRecord[] = []
   readonly events = { wants: () => false, emit: (event: EventRecord) => void this.emitted.push(event) }
+  readonly recorders = new Map<string, (events: EventView[]) => void>()
   isDiskFull = false
 
   async start(id: string): Promise<void> {
@@ -45,6 +48,7 @@ class Cluster {
         bootstrap: { stores: STORES, replicas: 3, shards: 6 },
         raft: RAFT_SETTINGS_DEFAULT,
         events: this.events,
+        followChanges: (record) => this.recorders.set(id, record),
         openTransport: async (incarnation) =>
           openMemoryTransport(this.hub, { clusterId: 'audit', address: id, incarnation, ...world }),
       },
@@ -78,6 +82,12 @@ class Cluster {
     const query = { types: TYPES, stores: [], sinceMs: 0, limit: 100 }
     const listing = await this.node(id).router.admin.queryDiagnostics(id, 'audit', query)
     return (listing as { records: EventView[] }).records.map(({ data }) => data)
+  }
+
+  /** The ids of the cluster changes in a store's file. */
+  savedChanges(id: string): string[] {
+    const { changes = [] }: { changes?: EventView[] } = JSON.parse(this.files.get(id) ?? '{}')
+    return changes.map((change) => change.id)
   }
 
   history(type: string): EventView[] {
@@ -280,4 +290,51 @@ testCluster('a restore is one record, whichever stores receive its reports', asy
     ['finished 0', 'finished 4'],
   )
   assert.equal(records[1]?.startedAt, started?.startedAt)
+})
+
+function change(id: string, fields: Partial<EventView> = {}): EventView {
+  return { id, ts: new Date().toISOString(), level: 'info', type: 'config_changed', store: 's1', data: {}, ...fields }
+}
+
+testCluster('a cluster change outlives its store, even one that stops at once', async (cluster) => {
+  cluster.recorders.get('s1')?.([change('first', { data: { changes: 'x'.repeat(300_000) } })])
+  cluster.recorders.get('s1')?.([
+    change('last'),
+    change('inspection', { type: 'admin_action', level: 'debug' }),
+    change('transfer', { type: 'operator_finished', data: { kind: 'transfer-leader' } }),
+  ])
+  await cluster.node().close()
+  await sleep(2_000)
+  assert.deepEqual(cluster.savedChanges('s2'), ['first', 'last'])
+  for (const id of ['s2', 's3']) await cluster.node(id).close()
+  await cluster.start('s3')
+  const query = { types: ['config_changed'], stores: [], sinceMs: 0, limit: 100 }
+  const listing = await cluster.node('s3').router.admin.queryDiagnostics('s3', 'audit', query)
+  assert.partialDeepStrictEqual(listing, { changes: [{ id: 'first' }, { id: 'last' }] })
+})
+
+testCluster('a storeless gateway repeats its report until a store accepts it', async (cluster) => {
+  const transport = openMemoryTransport(cluster.hub, { clusterId: 'audit', address: 'g', incarnation: '', ...world })
+  transport.start({ onItems: () => {}, onRequest: () => {}, onState: () => {} })
+  const router = createRouter({
+    ...world,
+    transport,
+    addAdmin: featureAdmin,
+    anyStore: () => 's1',
+    close: async () => {},
+  })
+  const reporter = new ChangeReporter(router, systemClock, silentLogger)
+  cluster.hub.partition(['g'], STORES)
+  reporter.report([change('delayed')])
+  await sleep(5_000)
+  assert.deepEqual(cluster.savedChanges('s2'), [])
+  cluster.hub.heal()
+  await sleep(5_000)
+  assert.deepEqual(cluster.savedChanges('s2'), ['delayed'])
+  reporter.report([change('running')])
+  reporter.report([change('queued')])
+  await reporter.close()
+  await router.close()
+  await sleep(2_000)
+  assert.deepEqual(cluster.savedChanges('s2'), ['delayed', 'running', 'queued'])
 })

@@ -1,7 +1,7 @@
 /** Grouping, limits and eviction of the audit log. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Entry } from '../../../src/features/audit/store/entry.ts'
+import type { Change, Entry } from '../../../src/features/audit/store/entry.ts'
 import { AuditTable } from '../../../src/features/audit/store/table.ts'
 
 function entry(id: string, atMs: number, fields: Partial<Entry> = {}): Entry {
@@ -47,4 +47,27 @@ test('a record is evicted whole, so that its start time never moves forward', ()
   for (let i = 0; i < 1_200; i++) table.put(entry(`e${i}`, i, { start: `k${Math.floor(i / 3)}` }))
   assert.equal(table.changesAfter(0).entries.length, 999)
   assert.ok(table.records().every(({ total }) => total.deleted === 3))
+})
+
+test('routine cluster changes displace only their like, and no delete', () => {
+  const change = (id: number, type: string, data: Change['data']): Change => {
+    return { id: `e-${id}`, ts: new Date(id).toISOString(), level: 'info', type, store: 's1', data }
+  }
+  const rare = [
+    change(1, 'token_revoked', { by: 'ops' }),
+    change(2, 'operator_finished', { kind: 'decommission' }),
+    change(3, 'admin_action', { action: 'patchConfig', token: 'ops', status: 200 }),
+  ]
+  const routine = Array.from({ length: 4_000 }, (_, i) =>
+    i % 2 === 0
+      ? change(10 + i, 'operator_finished', { kind: 'move' })
+      : change(10 + i, 'admin_action', { action: 'patchConfig', token: 'ops', status: 400 }),
+  )
+  const table = new AuditTable()
+  table.put(entry('delete', 0))
+  for (const changes of [rare, rare, routine]) table.changes.merge({ changes })
+  const { entries, changes = [], discardedChanges = [], discardedMs } = table.changesAfter(0)
+  assert.deepEqual([entries.length, discardedMs, changes.slice(0, 3), changes.at(-1)], [1, 0, rare, routine.at(-1)])
+  assert.ok(JSON.stringify(changes).length <= 256 * 1024 + 1)
+  assert.deepEqual(discardedChanges.map(({ type }) => type).sort(), ['admin_action', 'operator_finished'])
 })

@@ -12,7 +12,7 @@ import { run } from '../../support/cli/run.ts'
 import { startStore } from '../../support/cluster/running-store.ts'
 
 const ROOT = 'root-token-0123456789abcdef'
-const DENIED = { code: 'UNAUTHENTICATED' }
+const DENIED = { code: 'UNAUTHENTICATED', reason: 'token-revoked' }
 const hashOf = (token: string): string => createHash('sha256').update(token).digest('hex')
 
 async function start(t: TestContext) {
@@ -49,7 +49,33 @@ test('a stored token has only its rights, and revocation ends its watches and wa
   await assert.rejects(async () => {
     for await (const { type } of watch) assert.equal(type, 'progress')
   }, DENIED)
-  assert.equal((await waiting).status, 401)
+  assert.partialDeepStrictEqual(await (await waiting).json(), DENIED)
+})
+
+test('only the exact secret learns that its token has expired or was revoked', async (t) => {
+  const { base, cli, create, send } = await start(t)
+  const revoked = await create('acme')
+  await cli('revoke', 'acme')
+  const successor = await create('acme')
+  const expired = await create('brief', '--expires', '2s')
+  await send('/locks/acquire', ROOT, { key: 'lock', ttl: 3600 })
+  const waiting = send('/locks/acquire', expired, { key: 'lock', ttl: 5, wait: 3_600_000 })
+  await using db = await connect(base, { token: expired })
+  const expiry = { code: 'UNAUTHENTICATED', reason: 'token-expired' }
+  await assert.rejects(async () => {
+    for await (const { type } of db.watch({ prefix: 'a/' })) assert.equal(type, 'progress')
+  }, expiry)
+  await assert.rejects(db.put('k', 'v'), expiry)
+  assert.partialDeepStrictEqual(await (await waiting).json(), expiry)
+  const problemOf = async (token: string) => ({ ...Object(await (await send('/kv/k', token)).json()), requestId: '' })
+  assert.partialDeepStrictEqual(await problemOf(revoked), DENIED)
+  assert.equal((await problemOf(successor)).code, 'KEY_NOT_FOUND')
+  const unknown = await problemOf('flotilla.never.secret')
+  assert.deepEqual([unknown.code, unknown.reason], ['UNAUTHENTICATED', undefined])
+  for (const guess of [`${revoked}x`, revoked.slice(0, -1), `${expired}x`, hashOf(revoked)])
+    assert.deepEqual(await problemOf(guess), unknown)
+  assert.match((await run(['get', 'k', '-e', base, '--token', revoked])).stderr, /was revoked/)
+  assert.match((await run(['get', 'k', '-e', base, '--token', expired])).stderr, /expired at \d{4}-/)
 })
 
 test('concurrent creations all succeed, tokens expire, and no page shows a hash', async (t) => {
@@ -58,6 +84,7 @@ test('concurrent creations all succeed, tokens expire, and no page shows a hash'
   await poll('the token expires', 60_000, async () => (await send('/kv/k', tokens[0])).status === 401)
   assert.equal((await send('/kv/k', tokens[1])).status, 404)
   assert.equal(JSON.parse((await cli('ls')).stdout).tokens.length, 11)
+  await cli('revoke', 't2')
   for (const path of [
     '/admin/tokens',
     '/admin/config',

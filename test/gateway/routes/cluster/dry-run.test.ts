@@ -1,6 +1,7 @@
 /** `dry_run=true` follows the placement driver's rules and changes nothing. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { EventRecord } from '../../../../src/base/index.ts'
 import { checkProblem, startHarness } from '../../../support/gateway/harness.ts'
 
 const RUNNING = { id: '7', kind: 'move', shard: 2, state: 'running', steps: [{ what: 'wait', state: 'running' }] }
@@ -53,6 +54,33 @@ test('an invalid change is rejected as in a real run', async (t) => {
   checkProblem(await attempt('PATCH', 'stores/s9', '{"weight":2}'), 404, 'STORE_NOT_FOUND')
   checkProblem(await attempt('POST', 'nodes', '{"id":"s1","address":"h:1"}'), 409, 'OPERATOR_CONFLICT')
   checkProblem(await attempt('POST', 'schedulers/none/resume'), 404, 'SCHEDULER_NOT_FOUND')
+})
+
+test('no dry run is audited or measured as an action', async (t) => {
+  const events: EventRecord[] = []
+  const measured: string[] = []
+  const h = await startHarness(t, {
+    events: { emit: (event) => void events.push(event), wants: () => true },
+    metrics: { observe: (route) => void measured.push(route) },
+  })
+  h.router.onOperate = () => RUNNING
+  const { paths } = (await h.ask('/openapi.json')).json() as {
+    paths: Record<string, Record<string, { parameters?: { name: string }[] }>>
+  }
+  const actions = () => events.filter(({ type }) => type === 'admin_action').length
+  let routes = 0
+  for (const [route, item] of Object.entries(paths))
+    for (const [method, { parameters = [] }] of Object.entries(item)) {
+      if (!parameters.some(({ name }) => name === 'dry_run')) continue
+      const path = route.replace('{store}', 's1').replace(/\{\w+\}/, '2')
+      await h.ask(`${path}?dry_run=true`, { method: method.toUpperCase(), body: '{}' })
+      assert.deepEqual([actions(), measured.at(-1)], [0, `${route}?dry_run`])
+      routes++
+    }
+  assert.ok(routes > 20, `${routes} routes`)
+  for (const query of ['dry_run=false', 'dry_run=yes', 'dry_run=true&dry_run=false'])
+    await h.ask(`/admin/operators/7?${query}`, { method: 'DELETE' })
+  assert.equal(actions(), 3)
 })
 
 test('every mutating admin route supports dry_run', async (t) => {

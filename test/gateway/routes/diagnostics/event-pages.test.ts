@@ -18,7 +18,7 @@ function event(id: string, second: number, data = {}, type = 'range_deleted'): E
 }
 
 /** The lists are oldest first. s1 is local. */
-async function start(t: TestContext, lists: Partial<Record<'s1' | 's2' | 's3' | 'records', EventView[]>>) {
+async function start(t: TestContext, lists: Partial<Record<'s1' | 's2' | 's3' | 'records' | 'changes', EventView[]>>) {
   const open = async (events: EventView[] = []) => {
     const history = await EventHistory.open({ directory: temporaryDirectory(t), wallMs: Date.now, segmentBytes: 1 })
     for (let i = 0; i < events.length; i += 300) await history.write(events.slice(i, i + 300))
@@ -30,7 +30,8 @@ async function start(t: TestContext, lists: Partial<Record<'s1' | 's2' | 's3' | 
   const s3 = new EventFeeds(await open(lists.s3), systemClock)
   h.router.onRecall = (store, topic, query) => {
     const newest = (list: EventView[] = []) => list.toReversed().slice(0, (query as { limit: number }).limit)
-    if (topic === 'audit') return { records: newest(lists.records) }
+    if (topic === 'audit')
+      return { records: newest(lists.records), ...(store === 's1' ? {} : { changes: lists.changes }) }
     return (store === 's2' ? s2 : s3).query(topic, query)
   }
   const listAll = async (query: string, cursor = ''): Promise<EventView[]> => {
@@ -63,6 +64,20 @@ test('pages contain each event once, despite equal times and clocks that were se
       )
   for (const query of ['cursor=x', 'until=soon', 'until=1h&since=1m', 'until=1m&format=sse'])
     await h.problem(`/events?${query}`, {}, 400, 'INVALID_ARGUMENT')
+})
+
+test('a cluster change is listed once and in order, also if the first store has no changes', async (t) => {
+  const change = (id: string, second: number, store: string) => ({ ...event(id, second, {}, 'config_changed'), store })
+  const own = [change('a-9', 5, 's1'), event('a-10', 5, {}, 'config_applied'), change('a-11', 5, 's1')]
+  const departed = { ...change('b-1', 2, 's9'), group: 2 }
+  const changes = [change('a-11', 5, 's1'), departed, change('a-9', 5, 's1')]
+  const { h, listAll } = await start(t, { s1: own, s2: [change('c-1', 1, 's2')], changes })
+  const ids = async (query: string) => (await listAll(query)).map(({ id }) => id)
+  for (const limit of [1, 2, 100]) assert.deepEqual(await ids(`limit=${limit}`), ['a-11', 'a-10', 'a-9', 'b-1', 'c-1'])
+  for (const query of ['group=2', 'peer=s9']) assert.deepEqual(await ids(query), ['b-1'])
+  assert.deepEqual(await ids(`until=${at(3)}`), ['b-1', 'c-1'])
+  assert.deepEqual(await ids('level=warn'), [])
+  assert.deepEqual((await h.ask('/events')).json().missing, [])
 })
 
 for (const store of ['s1', 's2'])
