@@ -285,12 +285,12 @@ test('a list joins a range delete with its record, and a stream replays only emi
   const { h, history } = await start(t)
   const type = 'range_deleted'
   history.add({ type, data: { requestId: 'a', startedAt: moment(0), keys: 5 } })
-  const records = ['a', 'b'].map((id) => ({ id, type, ts: moment(0), data: { requestId: id, start: id, keys: 2 } }))
-  h.router.onRecall = () => ({ records })
+  const records = ['b', 'a'].map((id) => ({ id, type, ts: moment(0), data: { requestId: id, start: id, keys: 2 } }))
+  h.router.onRecall = (_store, _topic, query) => (Object(query).types?.includes(type) ? { records } : {})
   const { events } = (await h.ask('/events')).json()
   assert.deepEqual(
     events.map(({ id, data }: EventView) => `${id} ${data.start} ${data.keys}`),
-    ['e-1 a 5', 'b b 2'],
+    ['b b 2', 'e-1 a 5'],
   )
   const { text } = await readStream(h, `/events?format=sse&since=${moment(0)}`, {}, (all) => all.includes('id: e-1'))
   assert.doesNotMatch(text, /"start"/)

@@ -30,9 +30,9 @@ async function start(t: Parameters<typeof startHarness>[0]): Promise<{ readonly 
     }
   }
   const h = await startHarness(t, { recall: async (_what, query) => tell(query, 1) })
-  h.router.onRecall = (store, _what, query) => {
+  h.router.onRecall = (store, what, query) => {
     if (store === 's3') throw new Error('store s3 does not answer')
-    return tell(query, 2)
+    return what === 'audit' ? { changes: [] } : tell(query, 2)
   }
   return { h, asked }
 }
