@@ -32,7 +32,8 @@ export function isTokenSetting(name: string): boolean {
 export function storedTokensIn(settings: ClusterSettings): Map<string, StoredToken> {
   const tokens = new Map<string, StoredToken>()
   for (const [name, value] of settings) {
-    const token = isTokenSetting(name) ? storedToken.safeParse(value).data : undefined
+    if (!isTokenSetting(name) || name.startsWith(REVOKED_SETTING_PREFIX)) continue
+    const token = storedToken.safeParse(value).data
     if (token !== undefined) tokens.set(name.slice(TOKEN_SETTING_PREFIX.length), token)
   }
   return tokens

@@ -142,7 +142,7 @@ export const METRICS = {
   // Requests.
   flotilla_http_request_duration_seconds: histogram(
     'gateway',
-    'HTTP latency, from the request headers to the end of the response. The route of a dry run ends in `?dry_run`',
+    'HTTP latency, from the request headers to the end of the response',
     ['route', 'method', 'status'],
   ),
   flotilla_embedded_call_duration_seconds: histogram(
