@@ -1,6 +1,6 @@
 /**
  * Tracks the shards that must be compared before a scheduler discards one of their replicas: those without a time of
- * their last comparison, whose replicas may differ (docs/internals/leveldb.md). An unreachable store is awaited until it is
+ * their last comparison, whose replicas may differ (docs/internals/storage.md). An unreachable store is awaited until it is
  * declared down.
  */
 import {
