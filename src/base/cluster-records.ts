@@ -28,6 +28,8 @@ export const REVOKED_SETTING_PREFIX = `${TOKEN_SETTING_PREFIX}revoked.`
 export const KEPT_RANGE_SETTING_PREFIX = 'kept.'
 /** A confirmed difference between replicas, followed by an id. See `findings.ts`. */
 export const FINDING_SETTING_PREFIX = 'inconsistent.'
+/** The tombstone of a forgotten store, followed by its incarnation. See `forgotten-stores.ts`. */
+export const FORGOTTEN_SETTING_PREFIX = 'forgotten.'
 
 interface RecordKind {
   /** The name of the record, or the prefix of a family of records if it ends with a dot. */
@@ -51,6 +53,7 @@ const RECORD_KINDS: readonly RecordKind[] = [
   { name: TOKEN_SETTING_PREFIX, isInHistory: false, isInEvents: false, isWritable: true },
   { name: KEPT_RANGE_SETTING_PREFIX, isInHistory: true, isInEvents: false, isWritable: true },
   { name: FINDING_SETTING_PREFIX, isInHistory: false, isInEvents: false, isWritable: false },
+  { name: FORGOTTEN_SETTING_PREFIX, isInHistory: true, isInEvents: false, isWritable: false },
 ]
 
 /** Returns undefined for an ordinary setting, and for a record of a newer release. */

@@ -8,9 +8,9 @@
  * stops when it learns the record. An empty directory has a new incarnation, and can join under the same id.
  */
 import type { StoreInfo } from '../../../shard-map/index.ts'
+import { FORGOTTEN_SETTING_PREFIX } from '../../base/index.ts'
 import type { ClusterConfig, PlacementCommand } from './types.ts'
 
-const FORGOTTEN_SETTING_PREFIX = 'forgotten.'
 /** Every store receives all settings with each change, so the oldest tombstones are dropped. */
 export const FORGOTTEN_STORES_MAX = 256
 
