@@ -53,7 +53,6 @@ import {
   type StoreFeatures,
 } from '../features/index.ts'
 import {
-  BEACON_SUPPORT_ID,
   brokerChecks,
   ClusterMembership,
   decideBootstrap,
@@ -283,7 +282,7 @@ function createStore(resources: Resources, rpc: RpcRecorder | undefined, identit
     queryDiagnostics: (topic, query) =>
       topic === 'audit' ? audit.query(query) : options.queryDiagnostics?.(topic, query),
     auditDelete: audit.observe,
-    identify: (other) => identity().guard?.identify(other === BEACON_SUPPORT_ID ? id : other),
+    identify: (other) => identity().guard?.identify(other),
     discovered: () => identity().membership.contacts.map((peer) => peer.store),
     onRollback: (setBack) => identity().guard?.recordRollback(setBack),
     onFatal: fail,

@@ -34,7 +34,6 @@ export type { Decoded, DecodeError } from './encoding/decoded.ts'
 export { FieldReader } from './encoding/field-reader.ts'
 export { ERROR_TABLE, type ErrorMeaning, exitCodeOf, isErrorCode } from './errors/error-table.ts'
 export {
-  clientTooOld,
   draining,
   errorValue,
   internal,

@@ -13,9 +13,9 @@
  * 7. The names of the query parameters.
  */
 
-import { isUnsupportedRelease } from '../../base/index.ts'
+import { isUnsupportedRelease, OLDEST_RELEASE } from '../../base/index.ts'
 import { releaseIn } from '../../protocol/calls/index.ts'
-import { clientTooOld, clusterReplaced, FlotillaError } from '../../protocol/index.ts'
+import { clusterReplaced, FlotillaError } from '../../protocol/index.ts'
 import { invalidArgument, rejection } from '../failures.ts'
 import type { Exchange } from '../http/exchange.ts'
 import { dropLateWrite } from '../http/pauses.ts'
@@ -58,8 +58,10 @@ export function createMiddleware(
 function releaseCheck({ requestHeaders }: Exchange): boolean {
   const release = releaseIn(requestHeaders)
   if (release === undefined || !isUnsupportedRelease(release)) return true
-  throw new FlotillaError(
-    clientTooOld('INVALID_ARGUMENT', `release ${release.slice(0, SHOWN_CHARS_MAX)} is not served`),
+  // The reason `upgrade-required` would blame the gateway.
+  throw invalidArgument(
+    `release ${release.slice(0, SHOWN_CHARS_MAX)} is not served; upgrade this client`,
+    `This release serves clients from ${OLDEST_RELEASE}.`,
   )
 }
 

@@ -12,9 +12,6 @@ import type { ClusterMembership } from './cluster-membership.ts'
 import { isExpected } from './relation.ts'
 import type { PeerReleases } from './releases.ts'
 
-/** Release 0.7.0 asks a store to `identify` this id, and admits it without a beacon unless it returns an instance. */
-export const BEACON_SUPPORT_ID = '@beacons'
-
 const QUERY_PAUSE_MS = 100
 /** Limits for the requests that wait for their sender's beacon. Others are dropped, as if they were lost. */
 const HELD_REQUESTS_MAX = 256

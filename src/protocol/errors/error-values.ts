@@ -3,7 +3,6 @@
  * for a write whose outcome is unknown.
  */
 import type { Shard, ShardId, StoreId } from '../../../shard-map/index.ts'
-import { OLDEST_RELEASE } from '../../base/index.ts'
 import { ERROR_TABLE } from './error-table.ts'
 import type { ErrorCode, ErrorValue, Outcome } from './errors.ts'
 
@@ -72,16 +71,6 @@ export function internal(message: string, outcome: Outcome): ErrorValue {
 /** Whether a store has rejected a request that only a newer release knows. */
 export function isFromOlderStore({ code, reason }: ErrorValue): boolean {
   return code === 'INVALID_ARGUMENT' && reason === 'upgrade-required'
-}
-
-/**
- * Rejects a request that only an unsupported client sends. It has no `reason`, because `upgrade-required` blames the
- * store. A store must use OVERLOADED, the only code at which the snapshots of those clients both stop and keep the
- * message: they take INVALID_ARGUMENT for the rejection of an outdated store, and retry the others.
- */
-export function clientTooOld(code: 'INVALID_ARGUMENT' | 'OVERLOADED', description: string): ErrorValue {
-  const hint = `This release serves clients from ${OLDEST_RELEASE}.`
-  return errorValue(code, `${description}; upgrade this client`, { hint, retryable: false })
 }
 
 const NEW_TOKEN_HINT = 'Use a new token. An administrator creates one with flotilla token create.'
