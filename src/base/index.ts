@@ -88,7 +88,6 @@ export {
   metadataRowOf,
   ownerOfRow,
 } from './metadata-rows.ts'
-export { decodeMsgpack, type MsgpackFailure, type MsgpackRules } from './msgpack-decoder.ts'
 export { isCount } from './numbers.ts'
 export { PauseMeter } from './pause-meter.ts'
 export { errorMessage, inThisRealm, isBytes, isDate, isError, isPromise } from './realms.ts'

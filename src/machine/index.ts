@@ -71,6 +71,7 @@ export type {
 } from './kv/types.ts'
 export type { FoundKey, MachineData, NeededRange, Needs, StateMachine, TransactionStep } from './machine.ts'
 export { pack, unpack } from './msgpack.ts'
+export { decodeMsgpack, type MsgpackFailure, type MsgpackRules } from './msgpack-decoder.ts'
 export { encodePlacementCommand, readSettings } from './placement/command.ts'
 export { clearFindings, inconsistentShards, recordFinding, type SettingChanges } from './placement/findings.ts'
 export { isForgotten, recordForgotten } from './placement/forgotten-stores.ts'

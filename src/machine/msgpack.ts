@@ -1,13 +1,14 @@
 /** MessagePack for infrequent messages such as settings and maps. Decoding is safe for untrusted input. */
 import { Encoder } from '@msgpack/msgpack'
-import { assert, decodeMsgpack, type MsgpackRules, utf8DecodeLossy } from '../base/index.ts'
+import { assert } from '../base/index.ts'
+import { decodeMsgpack, type MsgpackRules } from './msgpack-decoder.ts'
 
 const RULES: MsgpackRules = {
   // Deeper than any real message, but shallow enough for recursive decoders.
   depthMax: 64,
   containersMax: Number.POSITIVE_INFINITY,
   // The encoder writes a lone surrogate as invalid UTF-8. A message or a stored command with one must stay readable.
-  decodeText: utf8DecodeLossy,
+  requiresUtf8: false,
 }
 
 /** Safe to share: calls are synchronous, and the library clones an instance on re-entry. */

@@ -1,4 +1,5 @@
 /** The internal wire protocol: requests, replies, Raft messages, errors and their codecs. Decoders never throw. */
+export { decodeMsgpack, type MsgpackFailure, type MsgpackRules } from '../machine/index.ts'
 export { callStore } from './call-store.ts'
 export {
   BEACON_TOPICS,

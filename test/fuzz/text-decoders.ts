@@ -278,7 +278,7 @@ export const TEXT_DECODERS: readonly Decoder[] = [
     name: 'batch body in MessagePack',
     covers: [
       'src/gateway/encoding/document-shape.ts#decodeBoundedMsgpack',
-      'src/base/msgpack-decoder.ts#decodeMsgpack',
+      'src/machine/msgpack-decoder.ts#decodeMsgpack',
     ],
     decode: (bytes) => parseBatch(decodeDocument(bytes, 'msgpack'), VALUE_BYTES_MAX).operations.length >= 0,
     seeds: [

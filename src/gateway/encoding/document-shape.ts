@@ -1,5 +1,6 @@
 /** Bounds the depth and the containers of a document, which take far more memory than the bytes that declare them. */
-import { decodeMsgpack, LIMITS, type MsgpackFailure, type MsgpackRules, utf8Decode } from '../../base/index.ts'
+import { LIMITS } from '../../base/index.ts'
+import { decodeMsgpack, type MsgpackFailure, type MsgpackRules } from '../../protocol/index.ts'
 import { invalidArgument } from '../failures.ts'
 
 /** Well above the depth of any valid request. */
@@ -44,7 +45,7 @@ function endOfString(text: string, start: number): number {
   return text.length
 }
 
-const MSGPACK_RULES: MsgpackRules = { depthMax: DEPTH_MAX, containersMax: CONTAINERS_MAX, decodeText: utf8Decode }
+const MSGPACK_RULES: MsgpackRules = { depthMax: DEPTH_MAX, containersMax: CONTAINERS_MAX, requiresUtf8: true }
 
 const MSGPACK_FAILURES: Readonly<Record<MsgpackFailure, string>> = {
   malformed: 'the body is not valid MessagePack, or has an extension type',

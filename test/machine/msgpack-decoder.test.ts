@@ -1,12 +1,11 @@
-/** The MessagePack decoder, compared with the library that encodes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encode } from '@msgpack/msgpack'
 import * as fc from 'fast-check'
-import { decodeMsgpack, type MsgpackRules, utf8Decode } from '../../src/base/index.ts'
+import { decodeMsgpack, type MsgpackRules } from '../../src/machine/index.ts'
 import { TEST_SEED } from '../support/seed.ts'
 
-const RULES: MsgpackRules = { depthMax: 16, containersMax: 1000, decodeText: utf8Decode }
+const RULES: MsgpackRules = { depthMax: 16, containersMax: 1000, requiresUtf8: true }
 
 function resultOf(hex: string, rules: Partial<MsgpackRules> = {}): unknown {
   const decoded = decodeMsgpack(Buffer.from(hex, 'hex'), { ...RULES, ...rules })
