@@ -53,6 +53,10 @@ ${Object.entries(REASONS)
 \`outcome\` reports the effect of a write: \`none\` (not applied, and safe to retry), \`applied\`, or \`unknown\` (possibly
 applied; read the key before writing again). If the outcome is \`unknown\`, the CLI always exits with code 6.
 
+A write with an unknown outcome can still be applied until its timeout has passed. If the network, a proxy or the broker
+delays the request, it can be applied even later, and overwrite a newer value, unless it has a condition. See
+[Late writes](../guides/idempotency.md#late-writes).
+
 ${table(['code', 'HTTP', 'exit code', 'retryable'], overview)}
 
 ${sections.join('\n')}
