@@ -1,4 +1,7 @@
-/** With default options, a write whose response is lost takes effect once and reports a true outcome in each runtime. */
+/**
+ * The client and the recipes in each supported runtime. With default options, a write whose response is lost takes effect
+ * once and reports a true outcome.
+ */
 import assert from 'node:assert/strict'
 import { execFile, spawn, spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
@@ -11,6 +14,7 @@ import { build } from 'esbuild'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { freePort } from '../../tools/dev/cluster/ports.ts'
 import { CHROMIUM_ABSENT, findChromium, launchBrowser } from '../support/browser.ts'
+import { SCENARIO_RESULT } from '../support/collection-scenario.ts'
 import { stall, startHarness } from '../support/gateway/harness.ts'
 import { listen, requireHost, startMember, WITH_HOSTS } from '../support/hosts.ts'
 import { ROOT } from '../support/places.ts'
@@ -70,8 +74,12 @@ async function check(t: TestContext, expected: unknown[], run: (url: string) => 
   assert.deepEqual(stored, { n: '5', new: 'v', commands: '1', then: '1' })
 }
 
-async function runIn([program = '', ...args]: string[], entry: string, url: string): Promise<unknown> {
+function runIn(command: string[], entry: string, url: string): Promise<unknown> {
   const source = `import { connect } from './dist/library/${entry}'; console.log(JSON.stringify(await (${SCENARIO})('${url}')))`
+  return evaluate(command, source)
+}
+
+async function evaluate([program = '', ...args]: string[], source: string): Promise<unknown> {
   const options = { cwd: ROOT, env: { ...process.env, DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' }, timeout: 60_000 }
   return JSON.parse((await promisify(execFile)(program, [...args, source], options)).stdout)
 }
@@ -89,13 +97,45 @@ async function runInChromium(url: string, scenario: string): Promise<unknown> {
   return await page.evaluate(`run('${url}')`)
 }
 
+const DENO_ARGS = ['eval', '--no-lock', '--cached-only']
+const BUN_ARGS = ['--no-install', '-e']
+
 for (const [name, command] of Object.entries({
-  Deno: [process.env.DENO_BIN ?? 'deno', 'eval', '--no-lock', '--cached-only'],
-  Bun: [process.env.BUN_BIN ?? 'bun', '--no-install', '-e'],
+  Deno: [process.env.DENO_BIN ?? 'deno', ...DENO_ARGS],
+  Bun: [process.env.BUN_BIN ?? 'bun', ...BUN_ARGS],
+  'the oldest Deno': [process.env.OLDEST_DENO_BIN ?? 'oldest-deno', ...DENO_ARGS],
+  'the oldest Bun': [process.env.OLDEST_BUN_BIN ?? 'oldest-bun', ...BUN_ARGS],
 })) {
   const skip = spawnSync(command[0] ?? '', ['--version']).status !== 0 && `SKIPPED: ${name} is not installed`
-  for (const entry of ['client.js', 'index.js'])
+  // The main entry point needs a recent runtime.
+  for (const entry of name.includes('oldest') ? ['client.js'] : ['client.js', 'index.js'])
     test(`${name} with ${entry}`, { skip }, (t) => check(t, RETRIED, (url) => runIn(command, entry, url)))
+
+  test(`${name} runs the recipes, and keeps the default of a typed job`, { skip }, async (t) => {
+    const store = await startMember(t)
+    const file = path.join(temporaryDirectory(t), 'scenario.mjs')
+    writeFileSync(file, await bundle("export * from './test/support/collection-scenario.ts'", 'esm'))
+    const source = `
+      import { z } from 'zod'
+      import { connect } from './dist/library/client.js'
+      import { Collection, Counter, Queue, Semaphore } from './dist/library/recipes.js'
+      import { runScenario } from '${file}'
+      const db = await connect('http://${store.address}')
+      const schema = z.object({ key: z.string().default(() => crypto.randomUUID()) })
+      const queue = new Queue(db, 'jobs', { maxAttempts: 2 }).json(schema)
+      await queue.push({})
+      const first = await queue.take({ ttl: 60 })
+      await first.giveBack()
+      const second = await queue.take({ ttl: 60, wait: 30000 })
+      await (await new Semaphore(db, 'permits', { permits: 1, ttl: 60 }).acquire()).release()
+      console.log(JSON.stringify({
+        job: [first.value.key.length, second.value.key === first.value.key, await second.done()],
+        sum: await new Counter(db, 'n').add(),
+        collection: await runScenario(db, Collection),
+      }))
+      await db.close()`
+    assert.deepEqual(await evaluate(command, source), { job: [36, true, true], sum: 1, collection: SCENARIO_RESULT })
+  })
 }
 
 test('Chromium', WITH_CHROMIUM, (t) => check(t, RETRIED, (url) => runInChromium(url, SCENARIO)))
