@@ -11,6 +11,6 @@ export const FORMAT_FIRST = 1
 /** A store uses this format whatever the cluster's setting says, so an old cluster serves before all its stores are back. */
 export const FORMAT_BASELINE = 10
 /** Queues have pauses, schedules and the details of jobs, which an earlier leader would ignore. */
-export const FORMAT_QUEUE_CONTROL = 12
+const FORMAT_QUEUE_CONTROL = 12
 /** The newest format that this release reads. State machines and storage must support every format up to it. */
-export const FORMAT_READ: number = 12
+export const FORMAT_READ: number = FORMAT_QUEUE_CONTROL

@@ -17,7 +17,7 @@ export {
 export { abortSignalOf, Cancellation, type CancelSignal } from './cancellation.ts'
 export { alignedDelayMs, type Clock, nextTurn, type Random, type Timer } from './clock.ts'
 export { CLUSTER_CHANGE_TYPES, isClusterChange } from './cluster-changes.ts'
-export { FORMAT_BASELINE, FORMAT_FIRST, FORMAT_QUEUE_CONTROL, FORMAT_READ } from './cluster-formats.ts'
+export { FORMAT_BASELINE, FORMAT_FIRST, FORMAT_READ } from './cluster-formats.ts'
 export {
   COMPRESSION_SETTING,
   FINDING_SETTING_PREFIX,

@@ -23,7 +23,7 @@ import {
   type Outcome,
 } from '../protocol/index.ts'
 import { type Caller, Command } from './command.ts'
-import { Coordinator, type FormatGate } from './coordination/coordinator.ts'
+import { Coordinator } from './coordination/coordinator.ts'
 import type { Route } from './coordination/instance.ts'
 import { type ExecutorContext, Group } from './group.ts'
 import type { MemoryEstimate } from './group-memory.ts'
@@ -57,7 +57,6 @@ export interface ExecutorOptions extends Pick<ExecutorContext, 'router' | 'clock
   readonly logger: Logger
   /** Whether the store still leads the shard to which a request was routed. */
   readonly leads: (request: Route) => boolean
-  readonly formats: FormatGate
   /** Reports a bug in the executor. Errors of application code never reach it. */
   readonly onFatal: (error: Error) => void
 }
@@ -174,10 +173,12 @@ export class Executor {
       stats: this.stats,
       client: new RouterClient(router, async () => {}),
     }
-    this.#coordinator = new Coordinator(
-      { ...this.#context, leads: options.leads, logger: options.logger, onFatal: options.onFatal },
-      options.formats,
-    )
+    this.#coordinator = new Coordinator({
+      ...this.#context,
+      leads: options.leads,
+      logger: options.logger,
+      onFatal: options.onFatal,
+    })
   }
 
   submit(request: ExecuteRequest, caller: Caller): void {

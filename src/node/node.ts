@@ -480,7 +480,6 @@ function createExecutor(options: NodeOptions, store: Store, router: StoreRouter)
       const replica = store.replicas.get(shard)
       return replica?.isLeader === true && replica.shard.epoch.range === rangeEpoch
     },
-    formats: store.formats,
     modules: options.modules,
     memoryBytes: store.options.memory.limitBytes,
     logger: options.logger,

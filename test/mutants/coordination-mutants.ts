@@ -179,22 +179,6 @@ export const COORDINATION_MUTANTS: readonly Mutant[] = [
     breaks: 'a pause holds whichever leader has stored it',
   },
   {
-    id: 'queue: pause before the format',
-    area: 'coordination',
-    file: 'src/executor/coordination/coordinator.ts',
-    before: 'if (rejection !== undefined) command.fail(rejection)',
-    after: 'if (rejection === null) command.fail(rejection)',
-    breaks: 'no leader can ignore an accepted pause',
-  },
-  {
-    id: 'queue: store errors before the format',
-    area: 'coordination',
-    file: 'src/executor/coordination/queue/job-table.ts',
-    before: 'this.#sources.storesDetails() ?',
-    after: 'details !== null ?',
-    breaks: 'a leader of 0.7.0 orphans no details',
-  },
-  {
     id: 'queue: release a stale timer',
     area: 'coordination',
     file: 'src/executor/coordination/queue/schedules.ts',

@@ -1,6 +1,5 @@
 /** Validates lock and queue operations, and passes them to their instances. See docs/internals/coordination.md. */
-import type { ShardId } from '../../../shard-map/index.ts'
-import { FORMAT_QUEUE_CONTROL, LIMITS } from '../../base/index.ts'
+import { LIMITS } from '../../base/index.ts'
 import {
   isQuery,
   isWaiting,
@@ -21,21 +20,15 @@ import { runQuery } from './queue/queries.ts'
 import { QueueResource } from './queue/queue.ts'
 
 const INSTANCE_SUFFIX = new QueueLayout('').last
-
-/** The store's knowledge of the cluster format. */
-export interface FormatGate {
-  isExpected(format: number): boolean
-  rejection(format: number, shard: ShardId): ErrorValue | undefined
-}
+/** These enter a queue in the catalog. A purge or retry that finds nothing must not make a queue of ordinary data. */
+const USES: readonly OperationName[] = ['queues/push', 'queues/take', 'queues/pause', 'queues/schedule']
 
 export class Coordinator {
   readonly catalog: Catalog
   readonly #context: InstanceContext
-  readonly #formats: FormatGate
   readonly #instances = new Map<string, Instance>()
 
-  constructor(context: Omit<InstanceContext, 'finished'>, formats: FormatGate) {
-    this.#formats = formats
+  constructor(context: Omit<InstanceContext, 'finished'>) {
     this.catalog = new Catalog(context)
     this.#context = { ...context, finished: new FinishedRequests() }
   }
@@ -56,14 +49,8 @@ export class Coordinator {
       command.fail(errorValue('INVALID_ARGUMENT', operation))
       return
     }
-    // A leader of an earlier format would deliver from a paused queue, and release no schedule's job.
-    const needsFormat = name === 'queues/pause' || name === 'queues/schedule'
-    const rejection = needsFormat ? this.#formats.rejection(FORMAT_QUEUE_CONTROL, request.shard) : undefined
-    // A purge or retry that finds nothing must not make a queue of ordinary data.
-    if (needsFormat || name === 'queues/push' || name === 'queues/take')
-      this.catalog.noteUse(request.key, () => layoutOf(request))
-    if (rejection !== undefined) command.fail(rejection)
-    else if (!isQuery(name)) this.#instanceOf(request).submit(command, operation)
+    if (USES.includes(name)) this.catalog.noteUse(request.key, () => layoutOf(request))
+    if (!isQuery(name)) this.#instanceOf(request).submit(command, operation)
     else
       runQuery(this.#context, this.catalog, layoutOf(request), operation as Operation<QueryName>, command)
         .then(
@@ -103,8 +90,7 @@ export class Coordinator {
 
   #queueOf(keys: QueueLayout): QueueResource {
     const { clock, random, logger } = this.#context
-    const storesDetails = (): boolean => this.#formats.isExpected(FORMAT_QUEUE_CONTROL)
-    return new QueueResource(keys, { clock, random, logger, storesDetails, enter: () => this.catalog.enter(keys) })
+    return new QueueResource(keys, { clock, random, logger, enter: () => this.catalog.enter(keys) })
   }
 }
 

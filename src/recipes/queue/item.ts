@@ -73,18 +73,10 @@ export function itemOf(delivery: Delivery, link: QueueLink, keys: Layout): Taken
     leaseOf(lock)
     return (await link.call(name, { receipt, ...fields } as Arguments[Name])).ok
   }
-  /** A gateway of the previous release rejects the field `error`. The job must still return. */
-  const sendEnding = (name: Ending, fields: Return): Promise<boolean> =>
-    send(name, fields).catch((rejection: unknown) => {
-      const { error, ...others } = fields
-      const isRejected = rejection instanceof FlotillaError && rejection.code === 'INVALID_ARGUMENT'
-      if (error === undefined || !isRejected) throw rejection
-      return send(name, others)
-    })
   const finish = async (name: Ending, fields: Return = {}): Promise<boolean> => {
     if (isFinished) return false
     try {
-      const ok = await whileHeld(lock, () => sendEnding(name, fields))
+      const ok = await whileHeld(lock, () => send(name, fields))
       if (ok) finished()
       return ok
     } catch (error) {
@@ -141,12 +133,7 @@ export function itemOf(delivery: Delivery, link: QueueLink, keys: Layout): Taken
     },
   }
   const keep = async (defaults: string): Promise<void> => {
-    const store = () => send('queues/keep-defaults', { defaults })
-    const isValid = await whileHeld(lock, store).catch((error: unknown) => {
-      // Work continues during an upgrade.
-      if (error instanceof FlotillaError && error.reason === 'upgrade-required') return true
-      throw error
-    })
+    const isValid = await whileHeld(lock, () => send('queues/keep-defaults', { defaults }))
     if (!isValid) throw staleDelivery('started')
   }
   attachDefaults(item, { kept: delivery.details.defaults, keep })

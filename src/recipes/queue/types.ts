@@ -81,7 +81,7 @@ export interface Schedule {
   readonly timeZone: string
   /**
    * The time of its next job, in Unix milliseconds. It lies in the past while the queue is paused or has no worker. It is
-   * null if a store did not know the time zone; store the schedule again to revive it.
+   * null while the queue's leader cannot evaluate the schedule, for example because it does not know the time zone.
    */
   readonly nextAt: number | null
   readonly value: OwnedBytes
@@ -145,7 +145,7 @@ export interface Item<Value = OwnedBytes> extends JobHistory {
   giveBack(options?: GiveBackOptions): Promise<void>
   /**
    * Makes the item a dead letter, whatever attempts remain, with `error` as its `lastError`. Returns false if the delivery
-   * is stale. If it rejects, as with NOT_READY during an upgrade from 0.7.0, the item returns when its lease expires.
+   * is stale. If it rejects, the item returns when its lease expires.
    */
   fail(error?: unknown): Promise<boolean>
 }

@@ -53,14 +53,6 @@ export class Formats {
   }
 
   /**
-   * Whether the cluster uses `format` or is adopting it. Unlike `inUse`, this is known as soon as the store starts. It
-   * suffices for data that a leader without the format would merely drop.
-   */
-  isExpected(format: number): boolean {
-    return format <= Math.max(this.#inUse, this.#host.options.formatMark.format)
-  }
-
-  /**
    * Returns the error for an operation that needs `format`, or undefined if it may proceed. Routers retry it here until
    * their deadline, unless a store must be upgraded first.
    */

@@ -10,7 +10,7 @@ import { Queue } from '../../../src/recipes/index.ts'
 import type { Router } from '../../../src/router/index.ts'
 import { TestCluster } from '../../support/cluster/test-cluster.ts'
 
-const SOURCES = { random: new SeededRandom(1), storesDetails: () => true, enter: async () => {} }
+const SOURCES = { random: new SeededRandom(1), enter: async () => {} }
 
 /** Evaluates a purge of the waiting jobs, with `action` before its scan of this number. Returns whether that came. */
 async function purgeBeside(router: Router, name: string, scans: number, action: () => Promise<void>): Promise<boolean> {

@@ -2,12 +2,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { FORMAT_BASELINE, FORMAT_READ } from '../../../src/base/index.ts'
 import type { Client } from '../../../src/client/index.ts'
 import { padded } from '../../../src/protocol/coordination/index.ts'
 import { type Item, type JobState, PermanentError, Queue } from '../../../src/recipes/index.ts'
-import { poll } from '../../../tools/dev/cluster/poll.ts'
-import { TestCluster, WAIT_MS } from '../../support/cluster/test-cluster.ts'
+import { TestCluster } from '../../support/cluster/test-cluster.ts'
 import { deadWorkerTake, workFor } from './workers.ts'
 
 const CLUSTER = { stores: 1 }
@@ -169,31 +167,6 @@ test('the job of a transaction keeps the id under which it was listed', () =>
     await db.transact(async (tx) => await job.doneIn(tx))
     assert.equal(await db.count({ prefix: 'q/' }), 1)
   }))
-
-test('until every store has the format, work goes on without errors, and no pause or schedule is accepted', async () => {
-  const upgraded = new Set(['s1', 's2'])
-  const formatRead = (id: string): number => (upgraded.has(id) ? FORMAT_READ : FORMAT_BASELINE)
-  await TestCluster.with({ stores: 3, formatRead }, async (cluster) => {
-    await cluster.router.admin.transferLeader(2, 's3')
-    const queue = new Queue(cluster.client, 'q')
-    const refused = { code: 'NOT_READY', outcome: 'none' }
-    await assert.rejects(queue.pause({ timeout: 2_000 }), refused)
-    await assert.rejects(queue.schedule('s', { cron: '* * * * *', timeout: 2_000 }, ''), refused)
-    await queue.push('a')
-    await (await take(queue)).fail('not stored')
-    assert.deepEqual(
-      (await jobsOf(queue, 'dead')).map(({ lastError }) => lastError),
-      [undefined],
-    )
-    await cluster.stop('s3')
-    upgraded.add('s3')
-    await cluster.start('s3')
-    await poll('the format is adopted', WAIT_MS, () =>
-      cluster.runningStores().every(({ formats }) => formats.inUse === FORMAT_READ),
-    )
-    assert.equal(await queue.pause(), true)
-  })
-})
 
 test('a list has the queues of a namespace from their first use until they are deleted', () =>
   TestCluster.with(CLUSTER, async ({ client: db }) => {

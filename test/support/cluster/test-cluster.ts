@@ -287,7 +287,6 @@ export class TestCluster {
       logger: silentLogger,
       memoryBytes: store.options.memory.limitBytes,
       leads: ({ shard }) => store.replicas.get(shard)?.isLeader === true,
-      formats: store.formats,
       machines: toMachineTable(this.#options.machines?.(id)),
     })
     store.executor = executor

@@ -22,8 +22,6 @@ export interface Numbering {
 
 export interface TableSources {
   readonly random: Random
-  /** Whether the cluster's format has the details of jobs. */
-  storesDetails(): boolean
   /** Enters the queue in the catalog. */
   enter(): Promise<void>
 }
@@ -68,9 +66,8 @@ export class JobTable {
     return this.keys.stateOf(key, (taken === undefined ? this.draft.peek(state) : this.draft.get(state))?.value)
   }
 
-  /** Adds to a job's details, if the cluster can store them. */
   withDetails(state: JobState, details: JobDetails): JobState {
-    return this.#sources.storesDetails() ? { ...state, details: { ...state.details, ...details } } : state
+    return { ...state, details: { ...state.details, ...details } }
   }
 
   withError(state: JobState, error: string | undefined): JobState {

@@ -24,13 +24,8 @@ export async function listJobs(
 ): Promise<void> {
   if (!/^[1-9]\d*$/.test(text)) throw new UsageError('--limit must be a positive integer')
   const jobs: ListedJob[] = []
-  const read = async (cursor: string | undefined) => {
-    const page = { cursor, limit: Math.min(PAGE_JOBS_MAX, Number(text) - jobs.length) }
-    if (state !== 'dead') return await send(session, 'queues/jobs', queue, { state, ...page })
-    // The previous release has this route too, and omits the state.
-    const { jobs: letters, next } = await send(session, 'queues/dead-letters', queue, page)
-    return { jobs: letters.map((letter) => ({ ...letter, state })), next }
-  }
+  const read = (cursor: string | undefined) =>
+    send(session, 'queues/jobs', queue, { state, cursor, limit: Math.min(PAGE_JOBS_MAX, Number(text) - jobs.length) })
   for await (const page of pages(read)) if (jobs.push(...page.jobs) >= Number(text)) break
   if (jobs.length === 0 && (await reportIfUnknown(session, queue))) return
   const used = COLUMNS.filter(({ value }) => jobs.length === 0 || jobs.some((job) => value(job) !== null))
