@@ -1,5 +1,5 @@
 /** Iterates over queues, and over the jobs and schedules of one. No listing is a snapshot. */
-import { bytesToLatin1, LIMITS, utf8Encode } from '../../base/index.ts'
+import { bytesToLatin1, LIMITS, utf8DecodeLossy, utf8Encode } from '../../base/index.ts'
 import { bytesOf, type Client, invalidArgument, type RequestOptions, rejectUnknownFields } from '../../client/index.ts'
 import { REQUEST_OPTIONS, rejectArguments } from '../coordination.ts'
 import { attachDefaults, historyOf } from './item.ts'
@@ -31,7 +31,7 @@ export async function* listQueues(client: Client, options: ListQueuesOptions): A
       const name = bytesOf(queue, keyEncoding)
       // A namespace that ends with a slash can also be the prefix of a queue outside it.
       if (name.length >= namespace.length)
-        yield { name: new TextDecoder().decode(name.subarray(namespace.length)), paused }
+        yield { name: utf8DecodeLossy(name.subarray(namespace.length)), paused }
     }
 }
 
@@ -72,7 +72,7 @@ export async function* listDeadLetters(
   const last = await client.keys({ ...request, prefix: keys.dead, reverse: true, limit: 1 }).next()
   const end = last.done ? keys.dead : new Uint8Array([...last.value, 0])
   for await (const entries of batches(client.scan({ ...options, prefix: keys.dead, end }))) {
-    const letters = entries.map(({ key, value }) => ({ key: new TextDecoder().decode(key), value }))
+    const letters = entries.map(({ key, value }) => ({ key: utf8DecodeLossy(key), value }))
     const stored = await client.getMany(
       letters.map(({ key }) => keys.detailsKey(key)),
       request,
