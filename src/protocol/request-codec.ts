@@ -47,7 +47,7 @@ const EXTENSIONS_OF: Partial<Record<Request['kind'], readonly (keyof Extensions)
     'isOverdue',
     'ticket',
   ],
-  get: ['trace', 'voucher', 'withTtls', 'turn', 'confirmedBy'],
+  get: ['trace', 'voucher', 'withTtls', 'confirmedBy'],
   scan: ['trace', 'voucher', 'withTtls', 'countOnly'],
 }
 

@@ -3,14 +3,13 @@
  * of total length, then for each extension 1 tag, 1 length and the value.
  *
  * A decoder skips a tag below 128 if the tag or its length is unknown. Tags from 128 change the meaning of the request,
- * so a decoder must reject an unknown one.
+ * so a decoder must reject an unknown one. Tags 5 and 32 are retired.
  *
  *   tag  length
  *   1    24      trace context
  *   2    14      read voucher: 6 replica, 8 term
  *   3    4       number of reads that the vouching follower served itself
  *   4    0       return remaining TTLs
- *   5    14      turn of a get from a router of 0.7.0: 6 transaction id, 8 revision
  *   6    0       return the resume key of a range delete
  *   7    0       the write may be deferred until the store's next write
  *   8    0       a scan may return only its last item and the number of others
@@ -19,7 +18,6 @@
  *   20   0       the write is control traffic
  *   21   any     the name of the writer's access token
  *   22   0       no reservation holds back this step of two-phase commit
- *   32   4       milliseconds until the deadline of that transaction
  *   33   8       the latest revocation in the list that holds the caller's stored token; on any kind of request
  *   34   23      ticket: 4 id, 1 returning, 6 start time, 4 age, 4 remaining time, 4 expected work
  *   40   any     the store that has confirmed an earlier read of the same operation
@@ -27,7 +25,7 @@
 import { bytesToLatin1, type TraceContext } from '../base/index.ts'
 import { ByteReader, type ByteWriter } from '../machine/index.ts'
 import { readTraceContext, TRACE_CONTEXT_BYTES, writeTraceContext } from './encoding/trace-context-codec.ts'
-import type { Ticket, TurnByGet, Voucher } from './messages/data.ts'
+import type { Ticket, Voucher } from './messages/data.ts'
 import { type DeleteOrigin, ORIGIN_CHARS_MAX, ORIGIN_FIELDS } from './messages/data.ts'
 
 const LENGTH_BYTES = 2
@@ -37,10 +35,8 @@ const TAG_VOUCHER = 2
 const VOUCHER_BYTES = 14
 const TAG_UNSEEN = 3
 const UNSEEN_BYTES = 4
-const TAG_TURN = 5
 const TAG_ORIGIN = 10
 const TAG_TOKEN = 21
-const TAG_REMAINING = 32
 const TAG_REVOCATION = 33
 const REVOCATION_BYTES = 8
 const TAG_TICKET = 34
@@ -62,7 +58,6 @@ export interface Extensions extends Partial<Record<(typeof FLAGS)[number]['name'
   trace?: TraceContext | undefined
   voucher?: Voucher | undefined
   ticket?: Ticket | undefined
-  turn?: TurnByGet | undefined
   tokenName?: string | undefined
   origin?: DeleteOrigin | undefined
   revocation?: number | undefined
@@ -116,7 +111,6 @@ export function readExtensions(reader: ByteReader): Extensions | string {
   const items = new ByteReader(reader.bytes(reader.u16()))
   const found: Extensions = {}
   let unseen: number | undefined
-  let revision: number | undefined
   while (items.remaining > 0) {
     const tag = items.u8()
     const bytes = items.bytes(items.u8())
@@ -125,9 +119,6 @@ export function readExtensions(reader: ByteReader): Extensions | string {
     if (tag === TAG_TRACE && bytes.length === TRACE_CONTEXT_BYTES) found.trace = readTraceContext(new ByteReader(bytes))
     if (tag === TAG_VOUCHER && bytes.length === VOUCHER_BYTES) found.voucher = readVoucher(new ByteReader(bytes))
     if (tag === TAG_UNSEEN && bytes.length === UNSEEN_BYTES) unseen = new ByteReader(bytes).u32()
-    if (tag === TAG_TURN && bytes.length === 14) revision = new ByteReader(bytes, 6).u53()
-    if (tag === TAG_REMAINING && bytes.length === 4 && revision !== undefined)
-      found.turn = { revision, remainingMs: new ByteReader(bytes).u32() }
     if (tag === TAG_TICKET && bytes.length === TICKET_BYTES) found.ticket = readTicket(new ByteReader(bytes))
     if (tag === TAG_REVOCATION && bytes.length === REVOCATION_BYTES) found.revocation = new ByteReader(bytes).u53()
     if (tag === TAG_CONFIRMED) found.confirmedBy = bytesToLatin1(bytes)

@@ -363,12 +363,3 @@ test('a trace annotation round-trips, and malformed ones are rejected', () => {
   assert.equal(decodeTraceNote(bytes.subarray(0, 43)), undefined)
   assert.equal(decodeTraceNote(Uint8Array.of(1, ...bytes.subarray(1))), undefined)
 })
-
-test('the get by which a router of 0.7.0 asks for a turn has its revision and remaining time', () => {
-  const bytes = '01810016050e0000000000060000000000000003200400001388000000000002000000000000010001fe'
-  const decoded = decodeRequest(Buffer.from(bytes, 'hex'))
-  assert.deepEqual(decoded.ok && decoded.value.kind === 'get' && decoded.value.turn, {
-    revision: 3,
-    remainingMs: 5_000,
-  })
-})

@@ -95,7 +95,7 @@ export function releaseIn(headers: Readonly<Record<string, unknown>>): string | 
 
 /**
  * The request for a turn that `transact` adds to `POST /txn`: its id, its age and the duration of its last run. It is a
- * parameter of `Content-Type`, because gateways of 0.7.0 skip that, and reject any other addition to a call.
+ * parameter of `Content-Type`, which needs no further permission in a browser's preflight request.
  */
 export interface TurnRequest {
   /** Random, below 2^32, and the same for all runs. */
@@ -106,7 +106,7 @@ export interface TurnRequest {
   readonly ageMs: number
   /** The duration of the last run, or 0 if the caller wants no turn after a conflict. */
   readonly runMs: number
-  /** Makes the request only give up the turns on its keys. A gateway of 0.7.0 executes it, so it must not write. */
+  /** Makes the request only give up the turns on its keys. */
   readonly isOver?: boolean
 }
 

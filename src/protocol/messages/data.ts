@@ -29,13 +29,6 @@ export interface Ticket {
   readonly workMs: number
 }
 
-/** A router of 0.7.0 asks for its turn with a get of the key that it has read at `revision`. Revision 0 gives it up. */
-export interface TurnByGet {
-  readonly revision: number
-  /** The time until the transaction's deadline. */
-  readonly remainingMs: number
-}
-
 /**
  * States that the sender's voter `replica` was in `term` after a linearizable read started. A leader of that term that
  * forms a quorum with this voter needs no ReadIndex round.
@@ -93,8 +86,6 @@ export type DataRequest =
        * it needs no second confirmation, even if it has been deposed since.
        */
       readonly confirmedBy?: StoreId | undefined
-      /** Only decoded. */
-      readonly turn?: TurnByGet
     }
   | {
       readonly kind: 'scan'

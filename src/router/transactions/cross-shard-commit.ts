@@ -18,7 +18,7 @@ import { Attempt, type AttemptResult, type Shared } from './attempt.ts'
 import { type Partition, partitionTransaction } from './partition.ts'
 import { Turns } from './turns.ts'
 
-/** Turns do not help against a full lock table, and leaders of 0.7.0 give none. Further failures therefore back off. */
+/** Turns do not help against a full lock table, so further failures back off. */
 const IMMEDIATE_RETRIES = 2
 /** The initial bound of the jittered exponential backoff. Locks are typically held for about ten milliseconds. */
 const PAUSE_MS = 10

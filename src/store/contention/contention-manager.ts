@@ -11,8 +11,8 @@
  * Without contention, the methods called per write and per turn only check for emptiness and allocate nothing.
  */
 
-import { type Clock, LIMITS, present, type Timer } from '../../base/index.ts'
-import { type Access, accessOf, isInvalidated, NO_ACCESS } from '../../machine/index.ts'
+import { type Clock, type Timer } from '../../base/index.ts'
+import { type Access, accessOf } from '../../machine/index.ts'
 import type { Reply, RequestOf, Ticket } from '../../protocol/index.ts'
 import type { DataReader } from '../../storage/index.ts'
 import type { Call } from '../replica/call.ts'
@@ -139,36 +139,16 @@ export class ContentionManager {
 
   /** Responds when a coordinator may try again, or with the first of its reads that has become outdated by then. */
   awaitTurn(replica: Replica, call: Call, { ticket, command, takesLocks }: RequestOf<'await-barrier'>): void {
-    if (ticket !== undefined && command === undefined) {
-      this.#reservations.release(replica, call, ticket)
+    if (ticket === undefined || command === undefined) {
+      if (ticket !== undefined) this.#reservations.release(replica, call, ticket)
       call.respond({ kind: 'done' })
       return
     }
-    const invalidated = (): number | undefined => command && this.#invalidatedRead(replica, command)
-    // A coordinator of 0.7.0 has no ticket, and waits only for the barrier.
-    const resume = (): void =>
-      call.respond(ticket === undefined ? { kind: 'done' } : { kind: 'turn', gainedMs, invalidated: invalidated() })
-    const access = command === undefined ? NO_ACCESS : accessOf(command)
+    const invalidated = (): number | undefined => this.#invalidatedRead(replica, command)
+    const resume = (): void => call.respond({ kind: 'turn', gainedMs, invalidated: invalidated() })
     const turn = { takesLocks: takesLocks === true, isOptional: false, isLost: () => invalidated() !== undefined }
-    const gainedMs = this.#reservations.waitForTurn(replica, { call, access, resume, ...turn }, ticket)
-  }
-
-  /**
-   * Delays the get by which a router of 0.7.0 asks for a turn. It sends no age, so that is inferred from the default
-   * timeout, and its next attempt has another id, so the turn is an open one.
-   */
-  getInTurn(replica: Replica, call: Call, { keys, turn }: RequestOf<'get'>, resume: () => void): void {
-    const { revision, remainingMs } = present(turn, 'the request for a turn')
-    const ageMs = Math.max(0, LIMITS.requestTimeoutMsDefault - remainingMs)
-    const startedMs = this.#clock.wallMs() - ageMs
-    const access = { ...NO_ACCESS, reads: new Set(keys), writes: new Set(keys) }
-    const isLost = () => keys.some((key) => isInvalidated({ key, revision }, this.#data.peek(key, 'uncounted')))
-    const ticket = { isReturning: false, startedMs, ageMs, remainingMs, workMs: 0 }
-    this.#reservations.waitForTurn(
-      replica,
-      { call, access, resume, takesLocks: false, isOptional: true, isLost },
-      ticket,
-    )
+    const wait = { call, access: accessOf(command), resume, ...turn }
+    const gainedMs = this.#reservations.waitForTurn(replica, wait, ticket)
   }
 
   /** Resumes the replica's requests whose keys have become free. */

@@ -71,9 +71,6 @@ const SWEEP_MS = 10
 /** Twice the resolution of a rank. */
 const RANK_STEP_MS = 2 ** -11
 
-/** A router of 0.7.0 has no id. */
-type AnyTicket = Omit<Ticket, 'id'> & { readonly id?: number }
-
 export interface ReservationOptions {
   readonly storeId: string
   readonly clock: Clock
@@ -126,7 +123,7 @@ export class Reservations {
    * Parks a transaction's request until its turn, which replaces its earlier turn in this shard. Returns the age that it
    * gains by taking an open turn.
    */
-  waitForTurn(replica: Replica, wait: TurnWait, ticket: AnyTicket | undefined): number {
+  waitForTurn(replica: Replica, wait: TurnWait, ticket: Ticket | undefined): number {
     const { call, access, takesLocks, isOptional, isLost } = wait
     const contender = this.#contenderOf(call, ticket)
     // A loser must not take an open turn, or a loop that always fails would stay the oldest for ever.
@@ -166,16 +163,6 @@ export class Reservations {
     if (resumed !== undefined && resumed.turn === undefined) resumed.isOver = true
     const { ticket, command } = request
     const step = stepOf(replica.machine, call)
-    if (ticket === undefined && step !== undefined) {
-      // A coordinator of 0.7.0 has waited for its turn beforehand, if at all, so it yields only to drains.
-      if (step === 'finish') return true
-      const access = this.accessOf(call)
-      const isDrained = step === 'prepare' && queue.all.some((each) => each.isDraining && each.blocks(access, true))
-      if (isDrained && request.isOverdue !== true) return false
-      const open = this.#turnOf(replica, this.#contenderOf(call, undefined), access)
-      if (open !== undefined) this.#use(open, call)
-      return true
-    }
     if (ticket === undefined && !(queue.all.some(({ turn }) => turn) && replica.machine.comparison?.(command)))
       return true
     const nowMs = this.#clock.nowMs()
@@ -295,14 +282,14 @@ export class Reservations {
   }
 
   /** Corrects a wrong clock only in coarse steps, so that all leaders give all runs of a transaction the same rank. */
-  #contenderOf({ arrivedMs, deadlineMs }: Call, ticket: AnyTicket | undefined): Contender {
+  #contenderOf({ arrivedMs, deadlineMs }: Call, ticket: Ticket | undefined): Contender {
     const arrivedWallMs = this.#clock.wallMs() - (this.#clock.nowMs() - arrivedMs)
     if (ticket === undefined)
       return { id: undefined, isReturning: false, rank: arrivedWallMs, startedMs: arrivedMs, deadlineMs, turnMs: 0 }
     const { id, isReturning, startedMs, ageMs, remainingMs, workMs } = ticket
     const errorMs = arrivedWallMs - ageMs - startedMs
     // The fraction breaks ties.
-    const rank = startedMs + CLOCK_STEP_MS * Math.round(errorMs / CLOCK_STEP_MS) + (id ?? 0) / 2 ** 32
+    const rank = startedMs + CLOCK_STEP_MS * Math.round(errorMs / CLOCK_STEP_MS) + id / 2 ** 32
     const turnMs = Math.min(2 * workMs, LIMITS.requestTimeoutMsMax)
     return { id, isReturning, rank, startedMs: arrivedMs - ageMs, deadlineMs: arrivedMs + remainingMs, turnMs }
   }
@@ -402,6 +389,6 @@ function lastWaitMs({ arrivedMs, deadlineMs }: Call): number {
   return (arrivedMs + deadlineMs) / 2
 }
 
-function lastOptionalWaitMs(call: Call, ticket: AnyTicket | undefined): number {
+function lastOptionalWaitMs(call: Call, ticket: Ticket | undefined): number {
   return Math.min(lastWaitMs(call), ticket === undefined ? call.arrivedMs + PLAIN_WAIT_MS : LAST)
 }

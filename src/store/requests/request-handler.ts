@@ -266,9 +266,7 @@ export class RequestHandler implements StoreService {
         (request.usesReserve ? undefined : this.#store.reserve.rejection(replica, request.command))
       if (rejection !== undefined) respondWithError(call, rejection)
       else if (this.#store.loop.admission.admit(replica, call, request)) this.#store.loop.submitWrite(replica, call)
-    } else if (request.kind === 'get' && request.turn !== undefined && request.turn.revision > 0)
-      this.#store.loop.contention.getInTurn(replica, call, request, () => this.#store.loop.submitRead(replica, call))
-    else this.#store.loop.submitRead(replica, call)
+    } else this.#store.loop.submitRead(replica, call)
   }
 
   /** A call that has waited is handled again, but audited once. */

@@ -167,7 +167,6 @@ test('turns go to the oldest transaction, and hold back only younger ones that w
   assert.deepEqual([commit('k', 'k'), prepare('', 'k'), prepare('', 'c')].map(admits), [false, false, false])
   assert.deepEqual([commit('k', 'x'), commit('x', 'c'), prepare('kc', 'y')].map(admits), [true, true, true])
   assert.equal(leader.admits({ kind: 'operations', rangeEpoch: 1, atomic: true, operations: [remove('k')] }), true)
-  assert.equal(leader.admits(prepare('k', 'k')), true, 'a coordinator of 0.7.0')
   assert.equal(leader.admits(prepare('k', 'k'), { ticket: leader.ticket(9), isOverdue: true }), true)
   leader.win(commit('k', 'kc'), leader.ticket(7, 50))
   leader.win(commit('k', 'k'), tickets[1])

@@ -328,22 +328,6 @@ test('a slow transaction that only reads a hot key gets a turn behind a long que
     ),
   ))
 
-test('a router of 0.7.0 waits for its turn with a get', () =>
-  withShards(1, [], async (cluster) => {
-    const { client: db } = cluster
-    const { revision } = await db.put('x', '0')
-    const slow = db.transact(slowly(100, 'x'))
-    await sleep(50)
-    await db.put('z', '')
-    await sleep(80)
-    const { id: shard, epoch } = await cluster.router.locate('x')
-    const turn = { revision, remainingMs: 10_000 }
-    const get = { kind: 'get', shard, rangeEpoch: epoch.range, consistency: 'linearizable', keys: ['x'], turn } as const
-    const reply = await cluster.ask('s1', get)
-    await slow
-    assert.equal(reply.kind === 'get' && reply.values[0]?.revision, (await db.getEntry('x'))?.revision)
-  }))
-
 for (const keys of [['n'], ['n', 'a']])
   test(`plain compare-and-set loops on ${keys} take turns`, () =>
     withShards(3, ['m'], async ({ client: db }) => {
