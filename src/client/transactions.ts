@@ -3,15 +3,13 @@
  * and writes are buffered. The commit is one `txn` that validates the read set; after a conflict, the function runs
  * again when the leaders give it a turn.
  */
-import { type CancelSignal, LIMITS, type Random, sleep } from '../base/index.ts'
+import { type CancelSignal, exponentialBackoffMs, LIMITS, type Random, sleep } from '../base/index.ts'
 import type { TurnRequest } from '../protocol/calls/index.ts'
 import { FlotillaError } from '../protocol/error-api/index.ts'
 import { clientClosed, invalidArgument, transient } from './arguments.ts'
-import { ConflictBackoff } from './conflict-backoff.ts'
 import { leaseOf } from './internals.ts'
 import type { LocksOptions } from './locking/locks.ts'
 import { throwIfAborted, toCallOptions } from './options.ts'
-import { currentSample } from './read-set-sample.ts'
 import { Attempt } from './transaction-attempt.ts'
 import type { Client, Lock, RequestOptions, TransactOptions, Tx, TxnOptions, TxnRequest, TxnResult } from './types.ts'
 
@@ -22,6 +20,9 @@ export interface ClientWorld extends LocksOptions {
 
 /** Short, because closing a client waits for its requests. */
 const GIVE_UP_TIMEOUT_MS = 1_000
+const BACKOFF_MS_MAX = 1_000
+/** Covers a timer that fires late. */
+const RESERVE_MS_MIN = 50
 
 /** Marks an attempt whose read set failed validation. */
 const CONFLICT = Symbol('changed')
@@ -44,8 +45,6 @@ export async function transact<T>(
   const { attempts, timeout = LIMITS.requestTimeoutMsDefault, ifHolding, ...request } = options
   const deadlineMs = clock.nowMs() + timeout
   const left = (): RequestOptions => ({ ...request, timeout: toTimeout(deadlineMs - clock.nowMs()) })
-  const pause = (delayMs: number): Promise<void> => sleep(awaited, delayMs, options.signal, closed)
-  const backoff = new ConflictBackoff(clock, random, timeout, pause, (readSet) => currentSample(client, readSet, left))
   const throwIfEnded = (): void => {
     throwIfAborted(options.signal)
     if (closed?.aborted === true) throw clientClosed()
@@ -57,6 +56,7 @@ export async function transact<T>(
   /** The last commit, if it has left a turn. */
   let lost: TxnRequest | undefined
   let turnMs = 0
+  let backoffs = 0
   const commit = async (txn: TxnRequest): Promise<TxnResult> => {
     const nowMs = clock.nowMs()
     first ??= { nowMs, wallMs: clock.wallMs() }
@@ -87,13 +87,13 @@ export async function transact<T>(
       const leftMs = deadlineMs - clock.nowMs()
       const attemptMs = leftBeforeMs - leftMs
       // A commit that the deadline interrupts would turn a definite failure into an unknown outcome.
-      const reserveMs = Math.min(2 * attemptMs, timeout / 20)
-      const conflict = { readSet: () => tx.toRequest().if ?? [], runMs, attemptMs, leftMs }
+      const reserveMs = Math.min(2 * attemptMs + RESERVE_MS_MIN, timeout / 20)
       // A pause would waste the turn, and others would wait for it too.
-      const pauseMs = lost === undefined ? await backoff.nextPauseMs(conflict) : 0
+      const boundMs = lost === undefined ? exponentialBackoffMs(backoffs++, Math.max(1, attemptMs), BACKOFF_MS_MAX) : 0
+      const pauseMs = Math.min(boundMs, leftMs / 4) * (0.5 + random.below(500) / 1_000)
       throwIfEnded()
       if (clock.nowMs() + pauseMs + reserveMs >= deadlineMs) throw conflictError(attempt)
-      if (pauseMs > 0) await pause(pauseMs)
+      if (pauseMs > 0) await sleep(awaited, pauseMs, options.signal, closed)
       throwIfEnded()
     }
   } finally {
@@ -102,8 +102,8 @@ export async function transact<T>(
 }
 
 /**
- * A call that keeps losing in its turns is probably overwritten by writes that ignore them, and would only delay others.
- * After its first turns, fewer if they are long, it gets one per second or per four runs.
+ * A call that keeps losing in its turns probably overwrites its own read, and would only delay others. After its first
+ * turns, fewer if they are long, it gets one per second or per four runs, and backs off in between.
  */
 function isTurnDue(attempt: number, runMs: number, sinceLastMs: number): boolean {
   return attempt <= (runMs < 100 ? 8 : 2) || sinceLastMs >= Math.max(1_000, 4 * runMs)

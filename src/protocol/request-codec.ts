@@ -45,6 +45,7 @@ const EXTENSIONS_OF: Partial<Record<Request['kind'], readonly (keyof Extensions)
     'isControl',
     'tokenName',
     'isOverdue',
+    'isResendable',
     'ticket',
   ],
   get: ['trace', 'voucher', 'withTtls', 'confirmedBy'],

@@ -17,7 +17,8 @@
  *   10   any     the start of the whole range delete; tags 11 to 15 hold the other `ORIGIN_FIELDS`
  *   20   0       the write is control traffic
  *   21   any     the name of the writer's access token
- *   22   0       no reservation holds back this step of two-phase commit
+ *   22   0       no reservation holds back the write
+ *   23   0       the router has time for a longer attempt of this idempotent write
  *   33   8       the latest revocation in the list that holds the caller's stored token; on any kind of request
  *   34   23      ticket: 4 id, 1 returning, 6 start time, 4 age, 4 remaining time, 4 expected work
  *   40   any     the store that has confirmed an earlier read of the same operation
@@ -52,6 +53,7 @@ const FLAGS = [
   { tag: 9, name: 'usesReserve' },
   { tag: 20, name: 'isControl' },
   { tag: 22, name: 'isOverdue' },
+  { tag: 23, name: 'isResendable' },
 ] as const
 
 export interface Extensions extends Partial<Record<(typeof FLAGS)[number]['name'], boolean | undefined>> {

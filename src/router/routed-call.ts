@@ -66,6 +66,7 @@ const ATTEMPT_MS = 2_000
 /** The number of failed attempts kept for the slow-request log. */
 const DETOURS_MAX = 8
 const NONE: readonly Detour[] = []
+const RESENDABLE = { isResendable: true } as const
 
 /** The fields of a write request that the call sets from its options. */
 type AdmissionFields = { -readonly [Field in 'usesReserve' | 'isControl' | 'tokenName']?: CallOptions[Field] }
@@ -200,6 +201,8 @@ export class RoutedCall<Kind extends RequestKind> {
     this.account.shard = shard.id
     this.account.store = store
     const timeoutMs = isIdempotent ? Math.min(remainingMs, this.#attemptMs) : remainingMs
+    if (request.kind === 'write' && this.#target.retry !== undefined && timeoutMs < remainingMs)
+      Object.assign(request, RESENDABLE)
     const done = (reply: Reply | RequestFailure): void => this.#admit(reply, shard, store)
     if (trace === undefined) channel.request(store, request, timeoutMs, done, remainingMs)
     else requestTraced(this.#context, { store, request, timeoutMs, remainingMs, trace, attempt: this.#attempts }, done)

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { isDeepStrictEqual } from 'node:util'
 import { SeededRandom } from '../../src/base/index.ts'
 import type { Client, TransactOptions, Tx } from '../../src/client/index.ts'
 import { transact } from '../../src/client/transactions.ts'
@@ -36,9 +35,9 @@ function virtual(name: string, body: () => Promise<void>): void {
 }
 
 virtual('by default, invalidated reads and lock conflicts are retried without a limit on attempts', async () => {
-  const { state, transact } = scripted((commit) => commit === 200 || (commit % 2 === 0 && LOCKED))
+  const { state, transact } = scripted((commit) => commit === 21 || (commit % 2 === 0 && LOCKED))
   await transact()
-  assert.equal(state.commits, 200)
+  assert.equal(state.commits, 21)
 })
 
 virtual('an explicit `attempts` limits both kinds of conflict', async () => {
@@ -56,90 +55,19 @@ virtual('endless conflicts end just before the timeout, with pauses and a known 
     await assert.rejects(transact(), CONFLICT)
     const virtualMs = performance.now() - startedMs
     assert.ok(virtualMs > 9_500 && virtualMs < 10_000, `${virtualMs} ms`)
-    assert.ok(state.commits < 5_000, `${state.commits} commits`)
+    assert.ok(state.commits < 60, `${state.commits} commits`)
   }
 })
 
 virtual('an abort ends the retries', async () => {
   const controller = new AbortController()
   const { state, transact } = scripted((commit) => {
-    if (commit === 20) controller.abort()
+    if (commit === 12) controller.abort()
     return false
   })
   await assert.rejects(transact({ signal: controller.signal }), { code: 'ABORTED', outcome: 'none' })
-  assert.equal(state.commits, 20)
+  assert.equal(state.commits, 12)
 })
-
-/** Counts the runs of a 60 ms function that always loses on a key with the given revision. */
-async function countRuns(revisionAt: (nowMs: number, runs: number) => number, commitMs = 5): Promise<number> {
-  const world = { ...newClientWorld(), random: new SeededRandom(1) }
-  let runs = 0
-  const client = {
-    batch: async () => [{ ok: true, revision: Math.floor(revisionAt(world.clock.nowMs(), runs)) }],
-    txn: () => sleep(commitMs, { succeeded: false }),
-  } as unknown as Client
-  const run = async (tx: Tx): Promise<void> => {
-    await tx.get('a')
-    runs++
-    tx.put('a', await sleep(60, '1'))
-  }
-  await assert.rejects(transact(client, world, run, {}), CONFLICT)
-  return runs
-}
-
-virtual('a call backs off if its key changes much faster than it runs, or only when it runs', async () => {
-  const runs = { fastWriter: await countRuns((nowMs) => nowMs / 5), ownWrite: await countRuns((_, count) => count) }
-  assert.ok(runs.fastWriter < 35 && runs.ownWrite < 35, JSON.stringify(runs))
-})
-
-virtual('a call does not back off if it loses to peers, or if the leader queues its commits', async () => {
-  const runs = { peers: await countRuns((nowMs) => nowMs / 65), queued: await countRuns((nowMs) => nowMs / 5, 150) }
-  assert.ok(runs.peers > 125 && runs.queued > 42, JSON.stringify(runs))
-})
-
-/** Runs a 60 ms function against a model in which `revisionOf` gives the current revisions of `keys`. */
-async function race(keys: readonly string[], revisionOf: (key: number, atMs: number) => number, isScan: boolean) {
-  const world = { ...newClientWorld(), random: new SeededRandom(1) }
-  const startedMs = world.clock.nowMs()
-  const entries = () =>
-    keys.map((key, i) => {
-      const revision = 1 + Math.floor(revisionOf(i, world.clock.nowMs() - startedMs))
-      return { ok: true, key: Buffer.from(key), value: Buffer.from(''), revision }
-    })
-  let read = entries()
-  const client = {
-    batch: async () => entries(),
-    async *scan() {
-      yield* entries()
-    },
-    txn: () => sleep(5, { succeeded: isDeepStrictEqual(read, entries()) }),
-  } as unknown as Client
-  let runs = 0
-  const run = async (tx: Tx): Promise<void> => {
-    runs++
-    read = entries()
-    if (isScan) for await (const _ of tx.scan());
-    else await tx.getMany(keys)
-    tx.put('z', await sleep(60, '1'))
-  }
-  const outcome = await transact(client, world, run, {}).catch((error: FlotillaError) => error.code)
-  return { outcome: outcome ?? 'committed', runs }
-}
-
-for (const isScan of [false, true]) {
-  const kind = isScan ? 'scanned' : 'read'
-  virtual(`a call that backs off uses a single short gap in the writes to the keys that it ${kind}`, async () => {
-    const keys = Array.from({ length: 50 }, (_, i) => String(100 + i))
-    for (const gapAtMs of [3_000, 4_500, 6_000, 7_500]) {
-      // One key is written every 10 ms, so each key alone is quiet for most of the time.
-      const revisionOf = (key: number, atMs: number): number =>
-        ((atMs > gapAtMs && atMs < gapAtMs + 250 ? gapAtMs : atMs) + 10 * key) / 500
-      const { outcome, runs } = await race(keys, revisionOf, isScan)
-      assert.equal(outcome, 'committed')
-      assert.ok(runs < 35, `${runs} runs`)
-    }
-  })
-}
 
 virtual('a call does not run its function again after the client is closed', async () => {
   const closed = new AbortController()

@@ -226,6 +226,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/store/contention/conflict-filter.test.ts',
     'test/store/contention/reservations.test.ts',
     'test/store/contention/lock-waits.test.ts',
+    'test/store/contention/held-writes.core.test.ts',
     'test/store/contention/starvation.core.test.ts',
     'test/router/transactions/lock-resolver.test.ts',
     'test/store/turn/read-server.test.ts',

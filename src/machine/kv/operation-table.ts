@@ -133,7 +133,7 @@ export function isWrite(operation: OperationFields): boolean {
   return specOf(operation).isWrite
 }
 
-function isConditional(operation: OperationFields): boolean {
+export function isConditional(operation: OperationFields): boolean {
   return operation.condition !== undefined && operation.condition.kind !== 'none' && isWrite(operation)
 }
 

@@ -62,8 +62,10 @@ export type DataRequest =
       /** No client waits for this write, so the leader may delay it for a few milliseconds to batch it. */
       readonly isDeferrable?: true | undefined
       readonly ticket?: Ticket | undefined
-      /** The coordinator has waited for long enough, so no reservation holds this step back. */
+      /** No reservation holds the write back. It is an expiry, or its coordinator has waited for long enough. */
       readonly isOverdue?: true | undefined
+      /** The router has time for a longer attempt, so a write that cannot wait for its turn in this one is rejected. */
+      readonly isResendable?: true | undefined
       /** The leader admits the write at the disk reserve, like a delete. */
       readonly usesReserve?: boolean | undefined
       /** The write is control traffic, unless its size makes it bulk traffic. */

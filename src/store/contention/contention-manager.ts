@@ -11,7 +11,7 @@
  * Without contention, the methods called per write and per turn only check for emptiness and allocate nothing.
  */
 
-import { type Clock, type Timer } from '../../base/index.ts'
+import type { Clock, Timer } from '../../base/index.ts'
 import { type Access, accessOf } from '../../machine/index.ts'
 import type { Reply, RequestOf, Ticket } from '../../protocol/index.ts'
 import type { DataReader } from '../../storage/index.ts'
@@ -114,7 +114,7 @@ export class ContentionManager {
   /** Responds to an applied write. After a conflict, the replica's proposals are filtered. */
   respond(replica: Replica, call: Call, reply: Reply & { readonly kind: 'write' }): void {
     const { result } = reply
-    this.#reservations.applied(replica, call, result.kind)
+    this.#reservations.applied(replica, call, result)
     if (result.kind !== 'conflict') {
       call.respond(reply)
       return
@@ -177,7 +177,7 @@ export class ContentionManager {
   }
 
   #reject(replica: Replica, call: Call, index: number): void {
-    this.#reservations.applied(replica, call, 'conflict')
+    this.#reservations.applied(replica, call, { kind: 'conflict', index })
     this.#respondInTurn(replica, call, unloggedWriteReply(replica, call, { kind: 'conflict', index }), index)
   }
 

@@ -15,6 +15,8 @@ export interface Contender {
   readonly startedMs: number
   readonly deadlineMs: number
   readonly turnMs: number
+  /** How long its turn may keep a request waiting. */
+  readonly patienceMs: number
 }
 
 export interface Wait {
@@ -50,12 +52,16 @@ export class Reservation {
   hasMetReaders = false
   /** Whether a turn waits for older ones that write what it reads, because an earlier turn was not enough. */
   yieldsToWriters = false
-  /** When a plain transaction next looks for a rerun to follow. */
+  /** When a write without a ticket next looks for a rerun to follow. */
   followsAtMs = 0
   /** The length of its open turn, without the margin. */
   openMs = 0
   /** How long a granted turn has waited. */
   waitedMs = 0
+  /** The access of the rerun that held back a write without reads. */
+  behind: Access | undefined
+  /** Until then, all writes that this rerun would have held back share the turn. */
+  sharedUntilMs = 0
   isOvertaken = false
   isStuck = false
   isOpen = false
@@ -116,34 +122,45 @@ export class ReservationList {
   }
 
   /** Returns the youngest one that is older than `rank` and in the way, so that each turn waits for its predecessor. */
-  blockerOf(access: Access, takesLocks: boolean, rank: number, yieldsToWriters = false): Reservation | undefined {
+  blockerOf(access: Access, takesLocks: boolean, rank: number, waiter?: Reservation): Reservation | undefined {
     let found: Reservation | undefined
+    const isRerun = waiter?.turn?.isReturning === true
     const search = (candidates: Iterable<Reservation> = []): void => {
-      for (const each of candidates)
-        if (each.rank < rank && each.rank > (found?.rank ?? -LAST) && each.blocks(access, takesLocks, yieldsToWriters))
-          found = each
+      for (const each of candidates) {
+        if (each.rank >= rank || each.rank <= (found?.rank ?? -LAST)) continue
+        // An older write without a ticket is about to go ahead, and would spoil the run.
+        const yields = waiter?.yieldsToWriters === true || (isRerun && each.turn?.id === undefined)
+        if (each.blocks(access, takesLocks, yields)) found = each
+      }
     }
-    const meetsWriters = takesLocks || yieldsToWriters
+    const meetsWriters = takesLocks || isRerun || waiter?.yieldsToWriters === true
     search(meetsWriters && hasRanges(access) ? this.all : this.#ranged)
     for (const key of access.writes) search(this.#readers.get(key))
     if (meetsWriters) for (const key of [...access.reads, ...access.writes]) search(this.#writers.get(key))
     return found
   }
 
-  /** Returns a turn in the way that has been granted to a transaction which will run again. */
+  /** Returns a turn in the way whose transaction is running again, or waits only for locks and the log. */
   holderOf(access: Access): Reservation | undefined {
     return this.all.find(
       (each) =>
-        each.wait === undefined && each.turn?.isReturning === true && !each.isAway && each.blocks(access, false),
+        each.blocker === 'none' && each.turn?.isReturning === true && !each.isAway && each.blocks(access, false),
+    )
+  }
+
+  /** Returns an open turn that a write without a ticket may share. */
+  sharedTurnFor(access: Access, nowMs: number): Reservation | undefined {
+    return this.all.find(
+      ({ sharedUntilMs, isOver, behind }) => nowMs < sharedUntilMs && !isOver && behind && invalidates(access, behind),
     )
   }
 
   /** Whether no older reservation is in the way. A lock wait only needs its keys to be unlocked. */
   isNext(reservation: Reservation): boolean {
-    const { turn, blocker, access, rank, yieldsToWriters } = reservation
+    const { turn, blocker, access, rank } = reservation
     if (turn === undefined || blocker === 'none') return true
     if (blocker === undefined || blocker.isOver || blocker.isStuck)
-      reservation.blocker = this.blockerOf(access, turn.takesLocks, rank, yieldsToWriters) ?? 'none'
+      reservation.blocker = this.blockerOf(access, turn.takesLocks, rank, reservation) ?? 'none'
     return reservation.blocker === 'none'
   }
 

@@ -10,16 +10,20 @@
  * - A *lock wait* is a read, write or expiry that has met a lock. It resumes as soon as its keys are unlocked. Once
  *   another lock has overtaken it, it joins the shard's next *drain*, during which conflicting prepares are rejected.
  *   A longer gap follows each drain, so that many blocked readers cost the writers little.
- * - A *turn* belongs to a transaction that has lost or has met a lock. It is granted when no older reservation and no
- *   lock is in its way. From its arrival, it holds back transactions that write what it has read, and prepares that
+ * - A *turn* belongs to a transaction that has lost or has met a lock. It is granted when no older reservation, lock or
+ *   unapplied write is in its way. From its arrival, it holds back every write to what it has read, and prepares that
  *   write what it writes. It holds back shared locks only once it has met some, so that a reader need not wait for a whole
  *   queue of writers. It ends when its transaction succeeds in this shard, or *lapses* after twice the time that the
  *   transaction expects to need. A turn that lapses or is given up lets two waiting turns go, so callers that do not
  *   retry cost only logarithmic time.
  *
- * A caller that cannot identify its next attempt, such as a plain `txn`, gets an *open* turn. It is short, and goes to
- * the first such transaction that is not much further from its deadline. Such a caller cannot wait for a long queue, and
- * must not go ahead of a running turn, which would starve slow transactions. It follows that turn, so both kinds alternate.
+ * A write without a ticket cannot wait for a long queue, and must not go ahead of a running turn, which would starve slow
+ * transactions. It follows that turn, so both kinds alternate, and gets an *open* turn. If it has reads and fails, that
+ * goes to the first such write that is not much further from its deadline. If it has none, further writes share the
+ * turn for as long as it has waited, so they keep half of the time.
+ *
+ * A holder may be dead or hung, and renewals would not reveal the latter. A first turn therefore lapses once it has kept
+ * a request waiting for 1.5 s. A transaction that returns after that is alive, and its next turn is longer.
  *
  * Invariants:
  *
@@ -30,6 +34,7 @@
  *   wrong clock makes leaders disagree, one of the turns lapses.
  * - A request waits for at most half of its timeout, so that its outcome stays definite. A turn keeps its place while its
  *   router asks again.
+ * - No turn delays the renewal or the expiry of a lease. Their senders declare them as control traffic or overdue.
  * - A reservation behind a stuck lock holds nothing back, because that would not free its keys.
  */
 import { type Clock, LIMITS, NONE, type Timer } from '../../base/index.ts'
@@ -38,6 +43,7 @@ import {
   accessOf,
   blockingLocks,
   excludes,
+  invalidates,
   type KvHolder,
   type KvResult,
   type LockConflict,
@@ -58,7 +64,7 @@ const GAP_MS_MAX = 500
 const STUCK_MS = 1_000
 /** Added to the length of every turn. It is the whole length of most open ones. */
 const TURN_MARGIN_MS = 20
-/** A transaction without a ticket waits no longer, except for a rerun, because its caller may not intend to retry. */
+/** A write without a ticket waits no longer, except for a rerun, because its caller may not intend to retry. */
 const PLAIN_WAIT_MS = 100
 /** Lets callers who start an equal timeout with each attempt share open turns. */
 const DEADLINE_SLACK_MS = 500
@@ -67,9 +73,13 @@ const CLOCK_STEP_MS = 2_000
 const YIELD_AGE_MS = 500
 /** Covers a round trip and the backoff of a router. */
 const AWAY_MS = 500
+/** How long a first turn may keep a request waiting. */
+const PATIENCE_MS = 1_500
 const SWEEP_MS = 10
 /** Twice the resolution of a rank. */
 const RANK_STEP_MS = 2 ** -11
+
+const UNTICKETED = { id: undefined, isReturning: false, turnMs: 0, patienceMs: 0 }
 
 export interface ReservationOptions {
   readonly storeId: string
@@ -138,7 +148,7 @@ export class Reservations {
     const turnMs = Math.max(contender.turnMs, earlierMs)
     const reservation = new Reservation(wait, { ...contender, rank, turnMs, takesLocks, isOptional, isLost }, untilMs)
     reservation.hasMetReaders = own?.hasMetReaders === true
-    reservation.followsAtMs = contender.startedMs + PLAIN_WAIT_MS
+    reservation.followsAtMs = contender.startedMs + (access.reads.size > 0 ? PLAIN_WAIT_MS : 0)
     // The age counts too, because a wait that has timed out may leave no turn behind.
     reservation.yieldsToWriters = own !== undefined || (ticket?.ageMs ?? 0) >= YIELD_AGE_MS
     this.#add(replica, reservation)
@@ -161,28 +171,33 @@ export class Reservations {
     if (queue === undefined || request.kind !== 'write') return true
     const resumed = this.#used.get(call)
     if (resumed !== undefined && resumed.turn === undefined) resumed.isOver = true
-    const { ticket, command } = request
+    const { ticket } = request
     const step = stepOf(replica.machine, call)
-    if (ticket === undefined && !(queue.all.some(({ turn }) => turn) && replica.machine.comparison?.(command)))
-      return true
-    const nowMs = this.#clock.nowMs()
+    const isPlain = ticket === undefined && step === undefined
+    if (isPlain && (request.isControl === true || !queue.all.some(({ turn }) => turn))) return true
     const access = this.accessOf(call)
+    let own = resumed?.isOpen === true && !resumed.isOver ? resumed : undefined
+    if (isPlain && own === undefined && queue.blockerOf(access, false, LAST) === undefined) return true
+    const nowMs = this.#clock.nowMs()
     const contender = this.#contenderOf(call, ticket)
-    const own = this.#turnOf(replica, contender, access)
-    const isOverdue = step === undefined ? nowMs >= lastOptionalWaitMs(call, ticket) : request.isOverdue === true
-    if (ticket === undefined && nowMs < lastWaitMs(call) && queue.holderOf(access)) return false
-    if (!isOverdue && queue.blockerOf(access, step === 'prepare', own?.rank ?? contender.rank)) return false
+    own ??= this.#turnOf(replica, contender, access) ?? (isPlain ? queue.sharedTurnFor(access, nowMs) : undefined)
+    const isHeld =
+      (isPlain && nowMs < lastWaitMs(call) && queue.holderOf(access) !== undefined) ||
+      ((step !== undefined || nowMs < lastOptionalWaitMs(call, ticket)) &&
+        queue.blockerOf(access, step === 'prepare', own?.rank ?? contender.rank) !== undefined)
+    if (isHeld && request.isOverdue !== true) return false
     if (own !== undefined) this.#use(own, call)
     return true
   }
 
-  /** Ends the turn that a write has used, unless its transaction will try again. */
-  applied(replica: Replica, call: Call, result: KvResult['kind']): void {
+  /** Ends the turn that a write has used, unless its caller will try again or further writes share it. */
+  applied(replica: Replica, call: Call, result: KvResult): void {
     const used = this.#queues.has(replica) ? this.#used.get(call) : undefined
     if (used === undefined) return
-    used.hasMetReaders ||= result === 'busy'
-    const willRetry = result === 'conflict' || result === 'busy'
-    if (willRetry && used.turn !== undefined) used.untilMs = turnEndMs(used, used.turn, this.#clock.nowMs())
+    const nowMs = this.#clock.nowMs()
+    used.hasMetReaders ||= result.kind === 'busy'
+    if (nowMs < used.sharedUntilMs) used.untilMs = Math.min(used.sharedUntilMs, nowMs + TURN_MARGIN_MS)
+    else if (used.turn !== undefined && mayRetry(result, used.isOpen)) used.untilMs = turnEndMs(used, used.turn, nowMs)
     else used.isOver = true
   }
 
@@ -198,6 +213,7 @@ export class Reservations {
       if (reservation.isOver) continue
       if (wait !== undefined && turn?.isReturning === false && nowMs >= reservation.followsAtMs)
         followHolder(queue, reservation, wait.call, nowMs)
+      if (wait === undefined && reservation.untilMs > nowMs + PATIENCE_MS) shorten(queue, reservation, nowMs)
       if (wait !== undefined && queue.isNext(reservation) && this.#isUnlocked(replica, reservation, wait)) {
         if (nowMs < queue.nextLongTurnMs) reservation.openMs = 0
         this.#grant(reservation, wait)
@@ -207,7 +223,7 @@ export class Reservations {
         if (wait === undefined) {
           if (!reservation.isAway) queue.lapse(reservation)
           queue.nextLongTurnMs = Math.max(queue.nextLongTurnMs, nowMs + GAP_FACTOR * reservation.openMs)
-        } else if (turn?.isOptional === true) actions.push(wait.resume)
+        } else if (turn?.isOptional === true && !waitsAgain(wait.call, nowMs)) actions.push(wait.resume)
         else {
           if (turn?.isReturning === true) keepPlace(reservation, Math.min(nowMs + AWAY_MS, turn.deadlineMs))
           actions.push(() => this.#reject(replica, wait.call, reservation.locks.at(-1)))
@@ -233,6 +249,9 @@ export class Reservations {
   }
 
   #add(replica: Replica, reservation: Reservation): void {
+    const used = reservation.wait && this.#used.get(reservation.wait.call)
+    // A write that must wait again does not keep the turn that it was granted.
+    if (used?.isOpen === true) used.isOver = true
     const queue = this.#queues.get(replica) ?? new ReservationList()
     this.#queues.set(replica, queue)
     queue.add(reservation)
@@ -253,6 +272,8 @@ export class Reservations {
       reservation.isOpen = !turn.isReturning && (turn.id === undefined || turn.isLost())
       reservation.untilMs = turnEndMs(reservation, turn, this.#clock.nowMs())
       reservation.waitedMs = this.#clock.nowMs() - turn.startedMs
+      if (reservation.behind !== undefined) reservation.sharedUntilMs = this.#clock.nowMs() + reservation.waitedMs
+      if (turn.id === undefined) this.#used.set(call, reservation)
     } else if (reservation.isOvertaken && call.request.kind === 'write') {
       // Prepares that are already queued would take the keys before the write is proposed.
       reservation.rank = Math.min(reservation.rank, this.#clock.wallMs())
@@ -284,14 +305,16 @@ export class Reservations {
   /** Corrects a wrong clock only in coarse steps, so that all leaders give all runs of a transaction the same rank. */
   #contenderOf({ arrivedMs, deadlineMs }: Call, ticket: Ticket | undefined): Contender {
     const arrivedWallMs = this.#clock.wallMs() - (this.#clock.nowMs() - arrivedMs)
-    if (ticket === undefined)
-      return { id: undefined, isReturning: false, rank: arrivedWallMs, startedMs: arrivedMs, deadlineMs, turnMs: 0 }
+    if (ticket === undefined) return { ...UNTICKETED, rank: arrivedWallMs, startedMs: arrivedMs, deadlineMs }
     const { id, isReturning, startedMs, ageMs, remainingMs, workMs } = ticket
     const errorMs = arrivedWallMs - ageMs - startedMs
     // The fraction breaks ties.
     const rank = startedMs + CLOCK_STEP_MS * Math.round(errorMs / CLOCK_STEP_MS) + id / 2 ** 32
     const turnMs = Math.min(2 * workMs, LIMITS.requestTimeoutMsMax)
-    return { id, isReturning, rank, startedMs: arrivedMs - ageMs, deadlineMs: arrivedMs + remainingMs, turnMs }
+    // A transaction without time for a further run gets its whole turn.
+    const patienceMs = remainingMs <= turnMs ? turnMs : PATIENCE_MS + 2 * ageMs
+    const times = { startedMs: arrivedMs - ageMs, deadlineMs: arrivedMs + remainingMs, turnMs, patienceMs }
+    return { id, isReturning, rank, ...times }
   }
 
   #isUnlocked(replica: Replica, reservation: Reservation, { call }: Wait): boolean {
@@ -310,8 +333,11 @@ export class Reservations {
     // A read is served in this turn. Anything else comes after the prepares that are already in the log.
     if (call.request.kind !== 'write' && reservation.turn === undefined) return true
     if (call.request.kind === 'await-barrier' && barrier !== undefined) return false
-    const isPending = writes.hasProposed(
-      (other) => stepOf(machine, other) === 'prepare' && excludes(this.accessOf(other), access),
+    // A rerun must also read the result of the writes that are in the log.
+    const isPending = writes.hasProposed((other) =>
+      stepOf(machine, other) === 'prepare'
+        ? excludes(this.accessOf(other), access)
+        : reservation.turn?.isReturning === true && invalidates(this.accessOf(other), access),
     )
     reservation.isOvertaken ||= isPending
     return !isPending
@@ -362,15 +388,37 @@ export class Reservations {
   }
 }
 
-/** Moves a plain loser right behind the rerun that holds its keys, if there is one, and gives it as much time. */
+/** Moves a write without a ticket right behind the rerun that holds its keys, if there is one, and gives it as much time. */
 function followHolder(queue: ReservationList, reservation: Reservation, call: Call, nowMs: number): void {
   reservation.followsAtMs = nowMs + PLAIN_WAIT_MS
   const holder = queue.holderOf(reservation.access)
   if (holder === undefined || reservation.turn?.isLost() !== true) return
   reservation.rank = Math.min(reservation.rank, holder.rank + RANK_STEP_MS)
   reservation.blocker = holder
-  reservation.openMs = (holder.turn?.turnMs ?? 0) / 2
+  if (reservation.access.reads.size === 0) reservation.behind = holder.access
+  else reservation.openMs = (holder.turn?.turnMs ?? 0) / 2
   reservation.untilMs = Math.max(reservation.untilMs, Math.min(reservation.followsAtMs, lastWaitMs(call)))
+}
+
+/** Limits a long turn that is in the way. A waiter that cannot go ahead by itself keeps half of its time. */
+function shorten(queue: ReservationList, holder: Reservation, nowMs: number): void {
+  for (const { wait, turn, access } of queue.all) {
+    if (wait === undefined || turn === undefined || !holder.blocks(access, turn.takesLocks)) continue
+    const spareMs = turn.isOptional ? LAST : (turn.deadlineMs - nowMs) / 2
+    const leftMs = Math.max(PATIENCE_MS, Math.min(holder.turn?.patienceMs ?? 0, spareMs))
+    holder.untilMs = Math.min(holder.untilMs, nowMs + leftMs)
+  }
+}
+
+/** The holder of an open turn may also repeat a write whose own condition has failed. */
+function mayRetry(result: KvResult, isOpen: boolean): boolean {
+  if (result.kind === 'operations') return isOpen && result.results.some(({ kind }) => kind === 'condition-failed')
+  return result.kind === 'conflict' || result.kind === 'busy' || (isOpen && result.kind === 'aborted')
+}
+
+/** Whether a write has waited for as long as this attempt can, and its router has time for a longer one. */
+function waitsAgain(call: Call, nowMs: number): boolean {
+  return call.request.kind === 'write' && call.request.isResendable === true && nowMs >= lastWaitMs(call)
 }
 
 /** Otherwise, a younger turn would be granted during the retry, and its run would be wasted. */

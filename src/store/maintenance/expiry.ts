@@ -238,8 +238,9 @@ export class Expiry implements StoreService {
     const { group: shard, shard: now } = replica
     const rangeEpoch = now.epoch.range
     const command = encodeKvCommand({ kind: 'expire', rangeEpoch, clockMs, rows })
+    const request = { kind: 'write', shard, rangeEpoch, command, isOverdue: true } as const
     await new Promise<void>((resolve) => {
-      this.#store.request({ kind: 'write', shard, rangeEpoch, command }, PROPOSAL_TIMEOUT_MS, (reply) => {
+      this.#store.request(request, PROPOSAL_TIMEOUT_MS, (reply) => {
         const isDone = reply.kind === 'write' && reply.result.kind === 'delete-range'
         if (!isDone) silent.add(replica)
         if (!isDone || reply.result.more) this.#lower(firstMs)
@@ -263,7 +264,7 @@ export class Expiry implements StoreService {
     for (const locked of byHolder.values()) {
       const rangeEpoch = now.epoch.range
       const command = encodeKvCommand({ kind: 'expire', rangeEpoch, clockMs, rows: locked })
-      const request = { kind: 'write', shard, rangeEpoch, command } as const
+      const request = { kind: 'write', shard, rangeEpoch, command, isOverdue: true } as const
       const call = new LocalCall(request, options.clock.nowMs(), LIMITS.requestTimeoutMsDefault, () => {
         for (const { key } of locked) this.#reserved.delete(key)
       })

@@ -93,7 +93,7 @@ class Leader {
   win(command: KvCommand, ticket?: Ticket): void {
     const call = this.write(command, { ticket })
     assert.equal(this.reservations.admits(this.replica, call), true)
-    this.reservations.applied(this.replica, call, 'operations')
+    this.reservations.applied(this.replica, call, { kind: 'operations', results: [] })
     this.reservations.advance(this.replica)
   }
 }
@@ -166,7 +166,11 @@ test('turns go to the oldest transaction, and hold back only younger ones that w
   const admits = (command: KvCommand) => leader.admits(command, { ticket: leader.ticket(9) })
   assert.deepEqual([commit('k', 'k'), prepare('', 'k'), prepare('', 'c')].map(admits), [false, false, false])
   assert.deepEqual([commit('k', 'x'), commit('x', 'c'), prepare('kc', 'y')].map(admits), [true, true, true])
-  assert.equal(leader.admits({ kind: 'operations', rangeEpoch: 1, atomic: true, operations: [remove('k')] }), true)
+  const blind: KvCommand = { kind: 'operations', rangeEpoch: 1, atomic: true, operations: [remove('k')] }
+  assert.deepEqual(
+    [{}, { isControl: true }, { isOverdue: true as const }].map((fields) => leader.admits(blind, fields)),
+    [false, true, true],
+  )
   assert.equal(leader.admits(prepare('k', 'k'), { ticket: leader.ticket(9), isOverdue: true }), true)
   leader.win(commit('k', 'kc'), leader.ticket(7, 50))
   leader.win(commit('k', 'k'), tickets[1])
@@ -269,7 +273,7 @@ test('a turn that is away neither causes a lapse, nor takes its benefit, nor gro
   leader.win(commit('k', 'k'), leader.ticket(1, 1_055))
   const call = leader.write(commit('k', 'k'), { ticket: leader.ticket(2, 1_054) })
   assert.equal(leader.reservations.admits(leader.replica, call), true)
-  leader.reservations.applied(leader.replica, call, 'conflict')
+  leader.reservations.applied(leader.replica, call, { kind: 'conflict', index: 0 })
   leader.clock.advance(500)
   assert.deepEqual(leader.resumed, ['holder', 't4'])
 })

@@ -1,36 +1,10 @@
 /** Expiries, writes and slow transactions beside busy transactions, in virtual time. */
 import assert from 'node:assert/strict'
-import { randomUUID } from 'node:crypto'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { SeededRandom } from '../../../src/base/index.ts'
 import type { Client, Tx } from '../../../src/client/index.ts'
-import { RouterClient } from '../../../src/client/router-client.ts'
 import { Collection } from '../../../src/recipes/index.ts'
-import { newClientWorld } from '../../../src/system/adapters.ts'
-import { onlyShard } from '../../support/cluster/admin.ts'
-import { TestCluster } from '../../support/cluster/test-cluster.ts'
-
-function withShards(stores: number, splitKeys: readonly string[], body: (cluster: TestCluster) => Promise<void>) {
-  return TestCluster.with({ stores, placement: { schedulers: [] } }, async (cluster) => {
-    if (splitKeys.length > 0) await cluster.settle((await cluster.split(await onlyShard(cluster), ...splitKeys)).length)
-    cluster.hub.faults = { delayMsMin: 1, delayMsMax: 3 }
-    for (const files of cluster.files.values()) files.syncDelayMs = 2
-    await body(cluster)
-  })
-}
-
-/** Runs `body` while the callers loop. Fails if any of them does. */
-async function beside(callers: number, loop: (caller: number) => Promise<unknown>, body: () => Promise<void>) {
-  let isStopped = false
-  const loops = Array.from({ length: callers }, async (_, caller) => {
-    while (!isStopped) await loop(caller)
-  })
-  await Promise.race([body(), ...loops]).finally(() => {
-    isStopped = true
-  })
-  await Promise.all(loops)
-}
+import { beside, durationOf, newClient, withShards } from './busy-cluster.ts'
 
 for (const stores of [1, 3]) {
   for (const callers of [1, 32])
@@ -76,11 +50,6 @@ for (const stores of [1, 3]) {
           }
       })
     }))
-}
-
-function newClient(cluster: TestCluster, seed: number, isExactlyOnce: boolean): Client {
-  const world = { ...newClientWorld(), random: new SeededRandom(seed) }
-  return new RouterClient(cluster.addRouter(), async () => {}, undefined, world, isExactlyOnce ? randomUUID : undefined)
 }
 
 for (const [runMs, timeout] of [
@@ -158,12 +127,6 @@ test('callers that give up after a conflict do not wait for each other in turn',
 const increment = (db: Client, options = {}) =>
   db.json<number>().transact(async (tx) => tx.put('x', ((await tx.get('x')) ?? 0) + 1), options)
 
-async function durationOf(call: Promise<unknown>): Promise<number> {
-  const startedMs = performance.now()
-  await call
-  return performance.now() - startedMs
-}
-
 for (const keys of [['x'], ['a', 'x']]) {
   for (const attempts of [1, 2])
     test(`a slow call on ${keys} that ends after ${attempts} runs without a commit leaves no turn`, () =>
@@ -197,22 +160,18 @@ for (const keys of [['x'], ['a', 'x']]) {
       )
     }))
 
-  test(`a slow call on ${keys} that single writes keep overtaking leaves most of the time to others`, () =>
+  test(`a slow call on ${keys} that keeps overwriting its own read leaves most of the time to others`, () =>
     withShards(3, ['m'], async ({ client: db }) => {
       await db.put('x', '0')
       const hopeless = async (tx: Tx): Promise<void> => {
         await tx.getMany(['x', 'z'])
-        await sleep(500)
+        await Promise.all([sleep(500), db.put('z', '', { timeout: 200 })])
         for (const key of keys) tx.put(key, '0')
       }
       const waitsMs: number[] = []
-      const loops = [
-        () => db.put('z', '').then(() => sleep(200)),
-        async () => waitsMs.push(await durationOf(increment(db))),
-      ]
       await beside(
-        2,
-        (i) => loops[i]?.() ?? assert.fail(),
+        1,
+        async () => waitsMs.push(await durationOf(increment(db))),
         () => assert.rejects(db.transact(hopeless), { code: 'TRANSACTION_CONFLICT' }),
       )
       const blockedMs = waitsMs.filter((ms) => ms > 100).reduce((sum, ms) => sum + ms, 0)

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { scaled } from '../../support/scale.ts'
 import { TEST_SEED } from '../../support/seed.ts'
-import { drawPair, type Pair, playPair, VICTIMS, WORKLOADS } from './starvation.ts'
+import { drawPair, isSerial, type Pair, playPair, VICTIMS } from './starvation.ts'
 
 const PAIRS_PER_VICTIM = scaled(2)
 /** An expiry may be two seconds late in any cluster. */
@@ -15,10 +15,11 @@ const ROUND_TRIPS_PER_CALLER = 12
 
 /** A snapshot whose first drain is too short for a slow network waits for the gap that follows it. */
 const BARRIER_GAP_MS = 3_000
+const DEAD_HOLDER_MS = 1_500
 
-function boundMs({ workload, victim, callers, roundTripMs }: Pair): number {
-  const baseMs = victim === 'snapshot' ? BARRIER_GAP_MS : BASE_MS
-  return baseMs + roundTripMs * (ROUND_TRIPS + (WORKLOADS[workload].isSerial ? ROUND_TRIPS_PER_CALLER * callers : 0))
+function boundMs({ workload, victim, callers, roundTripMs, hasDeadHolder }: Pair): number {
+  const baseMs = (victim === 'snapshot' ? BARRIER_GAP_MS : BASE_MS) + (hasDeadHolder ? DEAD_HOLDER_MS : 0)
+  return baseMs + roundTripMs * (ROUND_TRIPS + (isSerial(workload) ? ROUND_TRIPS_PER_CALLER * callers : 0))
 }
 
 for (const victim of Object.keys(VICTIMS) as Pair['victim'][])

@@ -31,8 +31,10 @@ async function increment(tx: Tx, keys: readonly string[], during?: () => Promise
   for (const [i, key] of keys.entries()) tx.put(key, String((values[i] ?? 0) + 1))
 }
 
+const put = (key: string) => ({ op: 'put', key, value: '0' }) as const
+
 /** The callers of a serial workload conflict with each other, so a victim may have to wait for all of them. */
-export const WORKLOADS = {
+const WORKLOADS = {
   readers: { isSerial: false, run: (tx, caller) => tx.get(HOT).then(() => tx.put(`cart/${caller}`, '0')) },
   scanners: {
     isSerial: false,
@@ -63,7 +65,35 @@ export const WORKLOADS = {
   transfers: { isSerial: true, run: (tx) => increment(tx, ['a/hot', HOT]) },
 } satisfies Record<string, { isSerial: boolean; run(tx: Tx, caller: number, round: number): Promise<void> }>
 
-const put = (key: string) => ({ op: 'put', key, value: '0' }) as const
+/** Workloads that have no ticket. Their writes must never fail. */
+const PLAIN_WORKLOADS = {
+  puts: (db) => db.put(HOT, '0'),
+  increments: (db) => db.increment(HOT),
+  'idempotent increments': (db, name) => db.increment(HOT, 1, { idempotencyKey: name }),
+  batches: (db) => db.batch([put('x/log/0/0'), put(HOT)], { atomic: true }),
+  async 'conditional puts'(db) {
+    const ifRevision = (await db.getEntry(HOT))?.revision
+    await db.batch([{ ...put(HOT), ...(ifRevision !== undefined && { ifRevision }) }])
+  },
+  async 'idempotent swaps'(db, idempotencyKey) {
+    const revision = (await db.getEntry(HOT))?.revision ?? 0
+    await db.txn({ if: [{ key: HOT, revision }], then: [put(HOT)] }, { idempotencyKey })
+  },
+} satisfies Record<string, (db: Client, name: string) => Promise<unknown>>
+
+/** Returns when a call whose first run has taken three seconds and lost is in a second run, which never ends. */
+function abandonTurn({ db, pause }: Actor): Promise<void> {
+  const { promise, resolve, reject } = Promise.withResolvers<void>()
+  let runs = 0
+  const run = async (tx: Tx): Promise<void> => {
+    await tx.get(HOT)
+    if (++runs > 1) await new Promise(() => resolve())
+    await Promise.all([db.put(HOT, '0'), pause(3_000)])
+    tx.put(HOT, '0')
+  }
+  db.transact(run, { timeout: 60_000 }).catch(reject)
+  return promise
+}
 
 export const VICTIMS = {
   get: ({ db }) => db.get(HOT),
@@ -76,6 +106,8 @@ export const VICTIMS = {
   'slow transaction in one shard': ({ db, pause }) => db.transact((tx) => increment(tx, [HOT], () => pause(100))),
   'slow transaction in several shards': ({ db, pause }) =>
     db.transact((tx) => increment(tx, [HOT, 'a/hot', 'cart/0'], () => pause(100))),
+  'slow transaction that only reads the key': ({ db, pause }) =>
+    db.transact((tx) => tx.get(HOT).then(() => increment(tx, ['invoice'], () => pause(100)))),
   async expiry({ world, pause }) {
     const isStored = () => world.stores.every(({ node }) => node?.store.options.data.peek(LEASE, 'uncounted') !== null)
     while (isStored()) await pause(10)
@@ -98,30 +130,43 @@ async function reshape(
 
 export interface Pair {
   readonly seed: number
-  readonly workload: keyof typeof WORKLOADS
+  readonly workload: keyof typeof WORKLOADS | keyof typeof PLAIN_WORKLOADS
   readonly victim: keyof typeof VICTIMS
   readonly roundTripMs: number
   readonly callers: number
   readonly thinkMsMax: number
   /** Whether one caller also keeps sending a commit whose condition never holds. */
   readonly hasFailures: boolean
+  /** Whether the holder of a long turn dies just before the workload starts. */
+  readonly hasDeadHolder: boolean
+}
+
+function isPlain(workload: Pair['workload']): workload is keyof typeof PLAIN_WORKLOADS {
+  return workload in PLAIN_WORKLOADS
+}
+
+export function isSerial(workload: Pair['workload']): boolean {
+  return !isPlain(workload) && WORKLOADS[workload].isSerial
 }
 
 /** The victim is given, so that a range of seeds covers all of them. */
 export function drawPair(seed: number, victim: Pair['victim']): Pair {
   const random = new SeededRandom(seed, `starvation of ${victim}`)
   const pick = <T>(choices: readonly T[]): T => present(random.pick(choices), 'a choice')
-  const workload = pick(Object.keys(WORKLOADS) as Pair['workload'][])
+  const workload = pick(Object.keys({ ...WORKLOADS, ...PLAIN_WORKLOADS }) as Pair['workload'][])
   const roundTripMs = pick([0, random.between(1, 20), random.between(20, 150), 150])
   // The queue of a serial workload must fit in the default timeout.
-  const callersMax = WORKLOADS[workload].isSerial && roundTripMs > 20 ? 3 : 16
+  const callersMax = isSerial(workload) && roundTripMs > 20 ? 3 : 16
   const callers = pick([1, random.between(2, callersMax), callersMax])
-  return { seed, workload, victim, roundTripMs, callers, thinkMsMax: pick([0, 30]), hasFailures: random.chance(300) }
+  const [thinkMsMax, hasFailures] = [pick([0, 30]), random.chance(300)]
+  // An expiry is measured from a fixed time.
+  const hasDeadHolder = victim !== 'expiry' && random.chance(250)
+  return { seed, workload, victim, roundTripMs, callers, thinkMsMax, hasFailures, hasDeadHolder }
 }
 
 /** Returns the victim's longest wait in virtual milliseconds. Throws if any call fails or an invariant is violated. */
 export async function playPair(pair: Pair): Promise<number> {
-  const { seed, workload, victim, roundTripMs, callers, thinkMsMax, hasFailures } = pair
+  const { seed, workload, victim, roundTripMs, callers, thinkMsMax, hasFailures, hasDeadHolder } = pair
   const drawn = drawWorld(seed, { stores: 3, shards: 1, clients: 1 })
   const roomy = { logLimits: { bytes: logBytesFor() }, segmentBytes: 1 << 20, overlayBytes: 8 << 20 }
   const reads = seed % 2 === 0 ? 'lease' : 'readIndex'
@@ -139,12 +184,14 @@ export async function playPair(pair: Pair): Promise<number> {
     const delayUsMax = Math.max(FAULTLESS_NETWORK.delayUsMax, 500 * roundTripMs)
     world.network.faults = { ...FAULTLESS_NETWORK, delayUsMin: Math.floor(0.8 * delayUsMax), delayUsMax }
     await act(0, ({ db }) => db.put(LEASE, '', victim === 'expiry' ? { ttl: 1 } : {}))
+    if (hasDeadHolder) await act(1, abandonTurn)
     const dueMs = world.nowMs + 1_000
     let isStopped = false
     const loops = Array.from({ length: callers }, (_, caller) =>
       act(caller, async ({ db, pause }) => {
         for (let round = 0; !isStopped; round++) {
-          await db.transact((tx) => tx.get(LEASE).then(() => WORKLOADS[workload].run(tx, caller, round)))
+          if (isPlain(workload)) await PLAIN_WORKLOADS[workload](db, `write-${caller}-${round}`)
+          else await db.transact((tx) => tx.get(LEASE).then(() => WORKLOADS[workload].run(tx, caller, round)))
           if (hasFailures && caller === 0) await db.txn({ if: [{ key: HOT, revision: 1 }], then: [put(HOT), put('b')] })
           if (thinkMsMax > 0) await pause(world.random.below(thinkMsMax))
         }

@@ -3,7 +3,7 @@ import type { Key } from '../../../../shard-map/index.ts'
 import { NONE, rangeContains } from '../../../base/index.ts'
 import type { KeyRange } from '../../../storage/index.ts'
 import { decodeKvCommand, operationsOf, transactionOf } from '../command.ts'
-import { isWrite } from '../operation-table.ts'
+import { isConditional, isWrite } from '../operation-table.ts'
 import type { LockConflict, LockTable } from './lock-table.ts'
 
 export interface Access {
@@ -24,7 +24,10 @@ export function accessOf(command: Uint8Array): Access {
   if (decoded.kind === 'expire') return { ...NO_ACCESS, writes: new Set(decoded.rows.map(({ key }) => key)) }
   const { checks = [], ranges = [] } = transactionOf(decoded) ?? {}
   const [reads, writes] = [new Set(checks.map(({ key }) => key)), new Set<Key>()]
-  for (const operation of operationsOf(decoded)) (isWrite(operation) ? writes : reads).add(operation.key)
+  for (const operation of operationsOf(decoded)) {
+    if (isWrite(operation)) writes.add(operation.key)
+    if (!isWrite(operation) || isConditional(operation)) reads.add(operation.key)
+  }
   return { reads, writes, scanned: ranges.map(({ start, end }) => ({ start, end })), deleted: NONE }
 }
 
