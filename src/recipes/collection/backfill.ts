@@ -109,10 +109,13 @@ export class RecordPass {
     }
     const mayRace = batch.items.length === 1 && [...lacking.values()].flat().every(({ index }) => index.unique)
     if (conditions.size > 0 && !(await this.#commit(batch, conditions, writes, mayRace ? RACES_MAX : 0))) {
-      const hasShrunk = [...lacking].some(([id, { length }]) => length < (this.#lacked.get(id)?.length ?? 0))
+      // Another attempt with the same records is worthwhile only if writers have created most of the missing entries.
+      const count = (entries: ReadonlyMap<string, readonly Wanted[]>): number =>
+        [...lacking.keys()].reduce((sum, id) => sum + (entries.get(id)?.length ?? 0), 0)
+      const isHalved = 2 * count(lacking) < count(this.#lacked)
       const isFirst = this.#lacked.size === 0
       for (const [id, entries] of lacking) this.#lacked.set(id, entries)
-      return hasShrunk || (isFirst && lacking.size > 0) ? 'again' : 'conflict'
+      return lacking.size > 0 && (isFirst || isHalved) ? 'again' : 'conflict'
     }
     for (const id of lacking.keys()) this.#lacked.delete(id)
     if (this.#lacked.size > LIMITS.batchOpsMax) this.#lacked.clear()
