@@ -397,7 +397,8 @@ function followHolder(queue: ReservationList, reservation: Reservation, call: Ca
   reservation.blocker = holder
   if (reservation.access.reads.size === 0) reservation.behind = holder.access
   else reservation.openMs = (holder.turn?.turnMs ?? 0) / 2
-  reservation.untilMs = Math.max(reservation.untilMs, Math.min(reservation.followsAtMs, lastWaitMs(call)))
+  // It keeps this place while it waits for the holder's locks, or it would have to follow the next turn too.
+  reservation.untilMs = lastWaitMs(call)
 }
 
 /** Limits a long turn that is in the way. A waiter that cannot go ahead by itself keeps half of its time. */

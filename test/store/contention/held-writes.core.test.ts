@@ -98,6 +98,22 @@ test('calls whose runs outlast a first turn need at most four runs per commit', 
     assert.ok(runs.reduce((sum, each) => sum + each) <= 4 * 8, String(runs))
   }))
 
+test('a put waits for only one of the cross-shard transactions in a queue, on a slow network', () =>
+  withShards(3, ['m'], async (cluster) => {
+    cluster.hub.faults = { delayMsMin: 60, delayMsMax: 75 }
+    const clients = [1, 2, 3].map((seed) => newClient(cluster, seed, false))
+    const transfer = (tx: Tx) => tx.getMany(['a', 'x']).then(() => ['a', 'x'].map((key) => tx.put(key, '0')))
+    await beside(
+      3,
+      (caller) => clients[caller]?.transact(transfer) ?? assert.fail(),
+      async () => {
+        await sleep(1_500)
+        const tookMs = await durationOf(cluster.client.put('x', '0'))
+        assert.ok(tookMs < 3_000, `${tookMs} ms`)
+      },
+    )
+  }))
+
 test('a loop of conditional puts succeeds beside a queue of transactions', () =>
   withShards(1, [], async ({ client: db }) => {
     await db.put('x', '0')
