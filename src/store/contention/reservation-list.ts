@@ -134,7 +134,7 @@ export class ReservationList {
       }
     }
     const meetsWriters = takesLocks || isRerun || waiter?.yieldsToWriters === true
-    search(meetsWriters && hasRanges(access) ? this.all : this.#ranged)
+    search(access.deleted.length > 0 || (meetsWriters && hasRanges(access)) ? this.all : this.#ranged)
     for (const key of access.writes) search(this.#readers.get(key))
     if (meetsWriters) for (const key of [...access.reads, ...access.writes]) search(this.#writers.get(key))
     return found

@@ -166,6 +166,7 @@ test('turns go to the oldest transaction, and hold back only younger ones that w
   const admits = (command: KvCommand) => leader.admits(command, { ticket: leader.ticket(9) })
   assert.deepEqual([commit('k', 'k'), prepare('', 'k'), prepare('', 'c')].map(admits), [false, false, false])
   assert.deepEqual([commit('k', 'x'), commit('x', 'c'), prepare('kc', 'y')].map(admits), [true, true, true])
+  assert.equal(leader.admits({ kind: 'delete-range', rangeEpoch: 1, start: 'j', end: 'l', keysMax: 10 }), false)
   const blind: KvCommand = { kind: 'operations', rangeEpoch: 1, atomic: true, operations: [remove('k')] }
   assert.deepEqual(
     [{}, { isControl: true }, { isOverdue: true as const }].map((fields) => leader.admits(blind, fields)),
