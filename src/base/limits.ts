@@ -130,8 +130,8 @@ export const LIMITS = {
   jobIdCharsMax: 256,
   /** A job's error is cut to this length. */
   jobErrorBytesMax: 1 * KiB,
-  /** The defaults that a schema has generated for a job, as JSON text. A round reads those of several hundred jobs. */
-  jobDefaultsCharsMax: 32 * KiB,
+  /** A job's defaults as stored. They share a value with its error and id, which take up to 6 and 2.25 KiB if escaped. */
+  jobDefaultsBytesMax: 1 * MiB - 9 * KiB,
   /** Delays and waits of jobs: about 30 years. */
   delayMsMax: 1e12,
   storeIdCharsMax: 64,

@@ -42,6 +42,7 @@ import type {
   CountResponse,
   DeleteRangeOptions,
   DeleteRangeResponse,
+  GetManyOptions,
   GetResponse,
   LookupRequest,
   LookupResponse,
@@ -163,12 +164,9 @@ export class DataRouter implements StoreRouter {
     return this.#write({ kind: 'delete', key, condition }, options)
   }
 
-  getMany(
-    keys: readonly Key[],
-    options: CallOptions & { readonly consistency: Consistency; readonly withTtls?: boolean },
-  ): Promise<GetResponse['found'][]> {
+  getMany(keys: readonly Key[], options: GetManyOptions): Promise<GetResponse['found'][]> {
     return withReservation(this.#context, options, (reserved) =>
-      this.#getMany(keys, reserved, options.consistency, options.withTtls),
+      this.#getMany(keys, reserved, options.consistency, options),
     )
   }
 
@@ -176,15 +174,17 @@ export class DataRouter implements StoreRouter {
     keys: readonly Key[],
     options: CallOptions,
     consistency: Consistency,
-    withTtls?: boolean,
+    { withTtls, onlyIfSmall = false }: Partial<GetManyOptions> = {},
     confirmed?: Source,
   ): Promise<GetResponse['found'][]> {
+    const bytesMax = onlyIfSmall ? LIMITS.answerValuesBytesMax : LIMITS.batchAnswerBytesMax
     let bytes = 0
     return scatter<Key, GetResponse['found'], 'get'>(this.#context, {
       items: keys,
       keyOf: (key) => key,
       isRead: true,
       anyReplica: consistency === 'stale',
+      isIndivisible: onlyIfSmall,
       options,
       request: (shard, part) => ({
         kind: 'get',
@@ -197,7 +197,7 @@ export class DataRouter implements StoreRouter {
       }),
       results: (reply) => {
         bytes += storedBytesOf(reply)
-        if (bytes > LIMITS.batchAnswerBytesMax) throw responseTooLarge()
+        if (bytes > bytesMax) throw responseTooLarge()
         return reply.values
       },
       failed: (error) => {

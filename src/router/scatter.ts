@@ -17,6 +17,8 @@ export interface Scatter<Item, Result, Kind extends RequestKind> {
   readonly isRead: boolean
   readonly anyReplica: boolean
   readonly options: CallOptions
+  /** A part that reads too many bytes fails, instead of being divided. */
+  readonly isIndivisible?: boolean
   /** Set for an idempotent write. */
   readonly retry?: IdempotentRetry | undefined
   request(shard: Shard, part: readonly Item[], which: Part): RequestOf<Kind>
@@ -133,7 +135,8 @@ function handleReply<Item, Result, Kind extends RequestKind>(
     if (reply.code === 'STALE_EPOCH') return sendParts(job, partitionByShard(job, part))
     const canRepeat =
       work.isRead || reply.outcome === 'none' || (reply.outcome === 'unknown' && part.retry !== undefined)
-    if (reply.code === 'BATCH_TOO_LARGE' && canRepeat && positions.length > 1) return sendSlices(job, part, reply.bytes)
+    const canDivide = canRepeat && positions.length > 1 && work.isIndivisible !== true
+    if (reply.code === 'BATCH_TOO_LARGE' && canDivide) return sendSlices(job, part, reply.bytes)
     if (reply.outcome === 'unknown') job.unresolved = (job.unresolved ?? new Map()).set(positions[0], reply)
   }
   const response = reply instanceof FlotillaError ? reply : resultsOf(work, reply, part)

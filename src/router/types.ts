@@ -357,6 +357,13 @@ export interface Snapshot {
   close(options?: CallOptions): Promise<void>
 }
 
+export interface GetManyOptions extends CallOptions {
+  readonly consistency: Consistency
+  readonly withTtls?: boolean | undefined
+  /** Fails with BATCH_TOO_LARGE as soon as the values exceed `answerValuesBytesMax`. */
+  readonly onlyIfSmall?: boolean
+}
+
 export interface Router {
   readonly stats: Readonly<RouterStats>
   /** With `withTtls`, the result includes the remaining TTL. */
@@ -365,10 +372,7 @@ export interface Router {
     options: CallOptions & { readonly consistency: Consistency; readonly withTtls?: boolean },
   ): Promise<GetResponse>
   /** Values in the order of the keys; one request per shard. */
-  getMany(
-    keys: readonly Key[],
-    options: CallOptions & { readonly consistency: Consistency; readonly withTtls?: boolean },
-  ): Promise<GetResponse['found'][]>
+  getMany(keys: readonly Key[], options: GetManyOptions): Promise<GetResponse['found'][]>
   /** With `ttlSeconds`, the key expires after that time. */
   put(
     key: Key,

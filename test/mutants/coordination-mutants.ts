@@ -255,9 +255,17 @@ export const COORDINATION_MUTANTS: readonly Mutant[] = [
     area: 'coordination',
     file: 'src/executor/coordination/queue/bulk.ts',
     before:
-      '  await jobs.draft.fetchAdjacent(ofItems.map(([state]) => state))\n  return await jobs.draft.fetchAdjacent(ofItems.map(([, lock]) => lock))',
+      '  await jobs.draft.fetchAdjacent(ofItems.map(([state]) => state))\n  return await jobs.draft.fetchAdjacent(ofItems.filter(([state]) => jobs.draft.has(state)).map(([, lock]) => lock))',
     after:
       '  const absent = await jobs.draft.fetchAdjacent(ofItems.map(([, lock]) => lock))\n  await jobs.draft.fetchAdjacent(ofItems.map(([state]) => state))\n  return absent',
+    breaks: 'a purge of the waiting jobs spares the active ones',
+  },
+  {
+    id: 'queue: purge a job whose state was read after its lock',
+    area: 'coordination',
+    file: 'src/executor/coordination/queue/bulk.ts',
+    before: '.filter(([state]) => jobs.draft.has(state))',
+    after: '',
     breaks: 'a purge of the waiting jobs spares the active ones',
   },
   {

@@ -1,6 +1,7 @@
 /** Validates lock and queue operations, and passes them to their instances. See docs/internals/coordination.md. */
 import { LIMITS } from '../../base/index.ts'
 import {
+  defaultsFit,
   isQuery,
   isWaiting,
   type Operation,
@@ -113,6 +114,8 @@ function toOperation(name: OperationName, { key, command, once }: ExecuteRequest
   if (once !== undefined && (isWaiting(name) || isQuery(name))) return `${name} must not have an idempotency key`
   if (typeof fields.value === 'string' && Buffer.byteLength(fields.value, 'base64') > LIMITS.valueBytesMax)
     return `value must have at most ${LIMITS.valueBytesMax} bytes`
+  if (typeof fields.defaults === 'string' && !defaultsFit(fields.defaults))
+    return `defaults must have at most ${LIMITS.jobDefaultsBytesMax} bytes as JSON, counting six for a slash`
   fields.name = name
   const operation = fields as unknown as Operation
   return (

@@ -9,9 +9,10 @@ import type { CallOptions, CommitRequest, Router, ScanResponse } from '../../rou
 
 type Write = CommitRequest['operations'][number]
 
-/** These leave room for one more job within the limits of a transaction. */
+/** These leave room for one more value within the limits of a transaction. A job with its details needs `fits`. */
 const KEYS_MAX = 950
 const BYTES_MAX = 2.5 * 1024 * 1024
+const LOADED_BYTES_MAX = 16 * 1024 * 1024
 const ALWAYS = { kind: 'none' } as const
 /** The revision of a buffered put, which equals no stored revision. */
 const UNCOMMITTED = -1
@@ -23,6 +24,7 @@ export class Draft {
   readonly #checks = new Map<Key, number>()
   readonly #writes = new Map<Key, Write>()
   #bytes = 0
+  #loadedBytes = 0
 
   constructor(router: Router, options: CallOptions) {
     this.#router = router
@@ -31,7 +33,23 @@ export class Draft {
 
   /** The used fraction of the round's capacity. */
   get fill(): number {
-    return Math.max(this.#checks.size / KEYS_MAX, this.#writes.size / KEYS_MAX, this.#bytes / BYTES_MAX)
+    const keys = Math.max(this.#checks.size, this.#writes.size)
+    return Math.max(keys / KEYS_MAX, this.#bytes / BYTES_MAX, this.#loadedBytes / LOADED_BYTES_MAX)
+  }
+
+  /** Whether the round can write these two fetched values again. Any fit in a round that is less than half full. */
+  fits(key: Key, other: Key): boolean {
+    return this.#bytes < BYTES_MAX / 2 || this.#bytes + this.sizeOf(key) + this.sizeOf(other) < BYTES_MAX
+  }
+
+  /** The bytes of a value, or 0 if it has not been fetched. */
+  sizeOf(key: Key): number {
+    return this.has(key) ? (this.peek(key)?.value.length ?? 0) : 0
+  }
+
+  /** Whether the key has been fetched or written. */
+  has(key: Key): boolean {
+    return this.#fetched.has(key) || this.#writes.has(key)
   }
 
   get request(): CommitRequest {
@@ -44,11 +62,20 @@ export class Draft {
     this.#bytes += bytes
   }
 
-  async fetch(keys: readonly Key[]): Promise<void> {
-    const missing = [...new Set(keys)].filter((key) => !this.#fetched.has(key) && !this.#writes.has(key))
-    if (missing.length === 0) return
-    const found = await this.#router.getMany(missing, this.#options)
-    for (const [i, key] of missing.entries()) this.#fetched.set(key, found[i])
+  /** Fetches `ahead` in the same request, unless the values are too large for one response. `load` them before use. */
+  async fetch(keys: readonly Key[], ahead: readonly Key[] = []): Promise<void> {
+    try {
+      if (ahead.length > 0) return await this.#fetch([...keys, ...ahead], { ...this.#options, onlyIfSmall: true })
+    } catch (error) {
+      if (!(error instanceof FlotillaError && error.code === 'BATCH_TOO_LARGE')) throw error
+    }
+    await this.#fetch(keys, this.#options)
+  }
+
+  /** Fetches the companions of one job, and counts them towards the round's capacity. */
+  async load(keys: readonly Key[]): Promise<void> {
+    if (!keys.every((key) => this.has(key))) await this.fetch(keys)
+    for (const key of keys) this.#loadedBytes += this.sizeOf(key)
   }
 
   /** Fetches a page of stored entries, without the buffered writes. */
@@ -58,7 +85,7 @@ export class Draft {
     return page
   }
 
-  /** Like `fetch`, with a scan, for ascending keys with few others between them. Returns those that the scan lacked. */
+  /** Fetches ahead with a scan, for ascending keys with few others between them. Returns those that the scan lacked. */
   async fetchAdjacent(keys: readonly Key[]): Promise<ReadonlySet<Key>> {
     const [first] = keys
     if (first === undefined) return new Set()
@@ -66,7 +93,7 @@ export class Draft {
     const absent = new Set(next === undefined ? keys : keys.filter((key) => key < next))
     for (const { key } of items) absent.delete(key)
     for (const key of absent) if (!this.#fetched.has(key)) this.#fetched.set(key, undefined)
-    await this.fetch(keys)
+    await this.fetch([], keys)
     return absent
   }
 
@@ -122,6 +149,13 @@ export class Draft {
 
   delete(key: Key): void {
     this.#write({ kind: 'delete', key, condition: ALWAYS })
+  }
+
+  async #fetch(keys: readonly Key[], options: Parameters<Router['getMany']>[1]): Promise<void> {
+    const missing = [...new Set(keys)].filter((key) => !this.has(key))
+    if (missing.length === 0) return
+    const found = await this.#router.getMany(missing, options)
+    for (const [i, key] of missing.entries()) this.#fetched.set(key, found[i])
   }
 
   #write(write: Write): void {

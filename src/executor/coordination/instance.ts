@@ -227,16 +227,16 @@ export class Instance {
     for (const { command } of queued) command.isRunning = false
   }
 
-  /** Lease holders go first, so that a flood of pushes cannot expire them. A repeated idempotency key has to wait. */
+  /** Selects in the order of `rankOf`. A repeated idempotency key has to wait. */
   #select(): Queued[] {
     const selected: Queued[] = []
     const keys = new Set<string>()
-    for (const isPush of [false, true]) {
+    for (const rank of [0, 1, 2]) {
       const limit = selected.length + COMMANDS_MAX
       for (const each of this.#queued) {
         const key = each.command.request.once?.key
         if (selected.length === limit) break
-        if (addsData(each.operation) !== isPush || each.command.hasResponse || keys.has(key ?? '')) continue
+        if (rankOf(each.operation) !== rank || each.command.hasResponse || keys.has(key ?? '')) continue
         if (key !== undefined) keys.add(key)
         each.command.isRunning = true
         selected.push(each)
@@ -289,4 +289,10 @@ export class Instance {
     const operation = { name: abandonOf(name), request, grant } as const
     this.#queued.push({ command: new Command(command.request, undefined, caller), operation })
   }
+}
+
+/** Renewals go first and pushes last, so that a flood of pushes or of large jobs cannot expire a lease. */
+function rankOf(operation: Operation): number {
+  if (operation.name === 'queues/renew') return 0
+  return addsData(operation) ? 2 : 1
 }

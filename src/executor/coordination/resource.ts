@@ -40,7 +40,7 @@ export interface Evaluation {
   /** Whether `count` grants are possible. `demand` is the expected total. Unless `isExact`, false may rest on hints. */
   has(count: number, demand: number, isExact: boolean): Promise<boolean>
   /** Requires that `has` returned true. Returns undefined if the candidates turned out to be unusable. */
-  grant(poll: Poll): Completion | undefined
+  grant(poll: Poll): Completion | Promise<Completion | undefined>
   /** The result of a last poll that finds nothing. */
   unavailable(): Completion
   end?(isCommitted: boolean): void

@@ -164,7 +164,7 @@ export class Round {
       if (this.#draft.fill >= 1) return false
       if ((isLast || !isExhausted) && (await evaluation.has(isLast ? 1 : reserved + 1, demand, isExact))) {
         if (open === undefined || !this.#isPresent(waiter, open)) reserved++
-        else if (this.#complete(waiter, open, evaluation.grant(open.poll))) demand -= limitOf(open)
+        else if (await this.#grant(waiter, open)) demand -= limitOf(open)
         else return false
         continue
       }
@@ -189,6 +189,12 @@ export class Round {
     const isTrusted = nowMs - open.arrivedMs <= TRUSTED_WAIT_MS && open.poll.ttl <= TRUSTED_TTL_SECONDS
     if (waiter.open === open && open.isParked && !isTrusted) waiter.endPoll(nowMs)
     return waiter.open === open
+  }
+
+  async #grant(waiter: Waiter, open: OpenPoll): Promise<boolean> {
+    // The caller may abandon its request while the grant reads.
+    waiter.mayHold = true
+    return this.#complete(waiter, open, await this.#evaluation.grant(open.poll))
   }
 
   #complete(waiter: Waiter, open: OpenPoll, complete: Completion | undefined): boolean {

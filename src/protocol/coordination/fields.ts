@@ -20,6 +20,10 @@ const cursor = { ...text('The `next` of the previous response', 4 * LIMITS.keyBy
 const id = text('The id of a job', LIMITS.keyBytesMax)
 const value = required(text('Up to 1 MiB', 4 * Math.ceil(LIMITS.valueBytesMax / 3), 0))
 const error = text('Why the attempt failed. Its first KiB becomes the `lastError` of the job', LIMITS.valueBytesMax, 0)
+const defaults = text(
+  'Text that later deliveries of the job have as `defaults`. Its limit counts the bytes of its JSON, and six for a slash',
+  LIMITS.jobDefaultsBytesMax,
+)
 const schedule = required(text('The name of a schedule', LIMITS.jobIdCharsMax))
 const state = (description: string) => ({ ...text(description, 16), pattern: /^(waiting|active|delayed|dead)$/ })
 const limit = integer('The most to list; 100 by default', 1, 1000)
@@ -63,7 +67,7 @@ export const OPERATION_FIELDS: { readonly [Name in OperationName]: Record<keyof 
   'queues/fail': { receipt, error },
   'queues/keep-defaults': {
     receipt,
-    defaults: required(text('Text that later deliveries of the job have as `defaults`', LIMITS.jobDefaultsCharsMax)),
+    defaults: required(defaults),
   },
   'queues/abandon': { request: required(request), grant },
   'queues/cancel': { id: required(id) },

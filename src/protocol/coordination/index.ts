@@ -1,5 +1,5 @@
 /** The lock and queue protocol, which clients, gateways and stores share. It uses only web-standard APIs. */
-export { cutError, encodeDetails, type JobDetails } from './job-details.ts'
+export { cutError, defaultsFit, encodeDetails, escapedBytes, type JobDetails } from './job-details.ts'
 export { decodeLock, encodeLock, lockHeld, shownKey, TICKET_PREFIX } from './lock-value.ts'
 export { isTransient, longPoll, POLL_MS } from './long-poll.ts'
 export {

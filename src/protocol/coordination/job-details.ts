@@ -16,7 +16,21 @@ export interface JobDetails {
 
 /** Returns the bytes as Latin-1 text. */
 export function encodeDetails(details: JobDetails): string {
-  return bytesToLatin1(utf8Encode(JSON.stringify(details).replaceAll('/', '\\u002f')))
+  return bytesToLatin1(encode(details))
+}
+
+/** The bytes that a text takes within the details, without its quotes. */
+export function escapedBytes(text: string): number {
+  return encode(text).length - 2
+}
+
+export function defaultsFit(defaults: string): boolean {
+  // No character takes more than six bytes.
+  return 6 * defaults.length <= LIMITS.jobDefaultsBytesMax || escapedBytes(defaults) <= LIMITS.jobDefaultsBytesMax
+}
+
+function encode(value: JobDetails | string): Uint8Array {
+  return utf8Encode(JSON.stringify(value).replaceAll('/', '\\u002f'))
 }
 
 /** Returns undefined if the queue did not write the text. */
@@ -27,7 +41,7 @@ export function decodeDetails(text: string): JobDetails | undefined {
       ...(typeof lastError === 'string' && { lastError: cutError(lastError) }),
       ...(Number.isSafeInteger(failedAt) && { failedAt }),
       ...(Number.isSafeInteger(scheduledAt) && { scheduledAt }),
-      ...(typeof defaults === 'string' && defaults.length <= LIMITS.jobDefaultsCharsMax && { defaults }),
+      ...(typeof defaults === 'string' && defaultsFit(defaults) && { defaults }),
     }
   } catch {
     // The text is not a JSON object.

@@ -14,6 +14,7 @@
  */
 import { isDate, LIMITS } from '../../base/index.ts'
 import type { Schema } from '../../client/index.ts'
+import { escapedBytes } from '../../protocol/coordination/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
 import {
   type Group,
@@ -94,7 +95,7 @@ export async function stabilize<Value>(job: TypedJob<Value>, keep: (text: string
     message:
       'the schema gives it another value in each validation, and that value cannot be stored; generate such fields ' +
       'before the push, or move renaming, conversions and filters from the schema to the handler and generate at most ' +
-      `${LIMITS.jobDefaultsCharsMax} characters, including the fields' paths`,
+      `${LIMITS.jobDefaultsBytesMax} bytes, including the fields' paths`,
     outcome: 'none',
     retryable: false,
   })
@@ -167,13 +168,13 @@ function groupsOf(changes: readonly Change[], datesAsText: boolean, kept: KeptDe
     group.push([path, isDate(value) && (datesAsText || typeof given === 'string') ? value.toJSON() : treeOf(value)])
     groups.set(key, group)
   }
-  let chars = JSON.stringify(kept).length
+  let bytes = escapedBytes(JSON.stringify(kept))
   return [...groups.values()]
-    .map((group) => ({ group, length: JSON.stringify(group).length + 1 }))
+    .map((group) => ({ group, length: escapedBytes(JSON.stringify(group)) + 1 }))
     .sort((one, other) => one.length - other.length)
     .flatMap(({ group, length }) => {
-      chars += length
-      return chars <= LIMITS.jobDefaultsCharsMax ? [group] : []
+      bytes += length
+      return bytes <= LIMITS.jobDefaultsBytesMax ? [group] : []
     })
 }
 

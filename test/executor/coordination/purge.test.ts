@@ -6,6 +6,7 @@ import { Draft } from '../../../src/executor/coordination/draft.ts'
 import { purge } from '../../../src/executor/coordination/queue/bulk.ts'
 import { JobTable } from '../../../src/executor/coordination/queue/job-table.ts'
 import { QueueLayout } from '../../../src/protocol/coordination/index.ts'
+import { errorValue, FlotillaError } from '../../../src/protocol/index.ts'
 import { Queue } from '../../../src/recipes/index.ts'
 import type { Router } from '../../../src/router/index.ts'
 import { TestCluster } from '../../support/cluster/test-cluster.ts'
@@ -50,4 +51,23 @@ test('a purge finds the state and the lock of a job behind keys that have no job
     }
     assert.deepEqual([await queue.purge({ state: 'waiting' }), await queue.purge({ state: 'active' })], [0, 2])
     assert.equal(await client.count({ prefix: 'q/ids/' }), 0)
+  }))
+
+test('a purge of the waiting jobs spares one that is delivered before its state is read alone', () =>
+  TestCluster.with({ stores: 1 }, async ({ client, router }) => {
+    const queue = new Queue(client, 'q')
+    await queue.push('job')
+    // The state behaves like one that follows many large ones.
+    const scan: Router['scan'] = async (range, options) =>
+      range.start.startsWith('q/attempts/')
+        ? { ...(await router.scan(range, options)), items: [], next: range.start }
+        : await router.scan(range, options)
+    const getMany: Router['getMany'] = async (keys, options) => {
+      if (options.onlyIfSmall) throw new FlotillaError(errorValue('BATCH_TOO_LARGE', 'the values are too large'))
+      assert(await queue.take({ ttl: 600, wait: 0 }))
+      return await router.getMany(keys, options)
+    }
+    const draft = new Draft({ scan, getMany } as Router, {})
+    const jobs = new JobTable(draft, new QueueLayout('q'), Date.now(), SOURCES, { highest: 0 }, false)
+    assert.equal((await purge(jobs, { name: 'queues/purge', state: 'waiting' })).count, 0)
   }))

@@ -1,8 +1,12 @@
-/** A round acts only on the polls that were open when it began. */
+/** The polls and commands on which a round acts. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { LIMITS } from '../../../src/base/index.ts'
 import { Round } from '../../../src/executor/coordination/round.ts'
 import { RETRY, WaitList } from '../../../src/executor/coordination/wait-list.ts'
+import type { OperationName } from '../../../src/protocol/coordination/index.ts'
+import { Queue } from '../../../src/recipes/index.ts'
+import { TestCluster } from '../../support/cluster/test-cluster.ts'
 
 test('the stored grant of an earlier poll does not end a poll that arrives during the round', async () => {
   const waiters = new WaitList()
@@ -24,3 +28,23 @@ test('the stored grant of an earlier poll does not end a poll that arrives durin
   assert.deepEqual(responses, [[1, RETRY]])
   assert.equal(waiters.get('r')?.mayHold, true, 'the next round must undo the grant')
 })
+
+test('a renewal does not wait for the rounds of large jobs that were returned before it', () =>
+  TestCluster.with({ stores: 1 }, async ({ client, router }) => {
+    const send = (name: OperationName, fields: object) => router.coordinate(name, 'q', fields, {})
+    const receipts: string[] = []
+    for (let i = 0; i < 8; i++) {
+      await new Queue(client, 'q').push(new Uint8Array(LIMITS.valueBytesMax))
+      const { jobs } = (await send('queues/take', { ttl: 600, request: `r${i}` })) as { jobs: { receipt: string }[] }
+      receipts.push(jobs[0]?.receipt ?? assert.fail())
+    }
+    const order: string[] = []
+    await Promise.all(
+      receipts.map(async (receipt, i) => {
+        const name = i === 7 ? 'queues/renew' : 'queues/give-back'
+        await send(name, { receipt })
+        order.push(name)
+      }),
+    )
+    assert(order.indexOf('queues/renew') < 4, order.join())
+  }))

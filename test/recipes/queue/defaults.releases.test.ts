@@ -5,7 +5,7 @@ import { connect } from '../../../src/index.ts'
 import * as current from '../../../src/recipes/index.ts'
 import { startStore } from '../../support/cluster/running-store.ts'
 import { EarlierBuild, RELEASES, reasonToSkip } from '../../support/earlier-build.ts'
-import { STORABLE, UNSTORABLE } from './fixtures/typed-jobs.ts'
+import { LARGE, STORABLE, UNSTORABLE } from './fixtures/typed-jobs.ts'
 
 test('workers of both releases agree on a job', { skip: reasonToSkip(RELEASES['0.8.0']) }, async (t) => {
   const build = new EarlierBuild(RELEASES['0.8.0'])
@@ -19,7 +19,7 @@ test('workers of both releases agree on a job', { skip: reasonToSkip(RELEASES['0
     current: (name: string) => new current.Queue(db, name),
   }
   for (const [order, jobs] of [
-    [['current', '0.8.0'], STORABLE],
+    [['current', '0.8.0'], { ...STORABLE, ...LARGE }],
     [['0.8.0', 'current'], { ...STORABLE, ...UNSTORABLE }],
   ] as const)
     for (const [subject, [schema, job]] of Object.entries(jobs)) {

@@ -5,13 +5,14 @@ import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
 import { z } from 'zod'
+import { LIMITS } from '../../../src/base/index.ts'
 import type { Client } from '../../../src/client/index.ts'
 import { type JsonQueue, Queue } from '../../../src/recipes/index.ts'
 import { defaultsOf } from '../../../src/recipes/queue/item.ts'
 import { TestCluster } from '../../support/cluster/test-cluster.ts'
 import { ROOT } from '../../support/places.ts'
 import { countRequests } from '../count-requests.ts'
-import { key, renamed, rows, STORABLE, textOf, UNSTORABLE } from './fixtures/typed-jobs.ts'
+import { key, LARGE, manyRows, renamed, rows, STORABLE, textOf, UNSTORABLE } from './fixtures/typed-jobs.ts'
 
 const INVALID = { code: 'INVALID_VALUE' }
 const WRITTEN_BY_0_8_0: Record<string, { defaults: string; value: string }> = JSON.parse(
@@ -50,7 +51,7 @@ async function keepFrom080(queue: Queue, name: string): Promise<void> {
   await job.giveBack()
 }
 
-for (const [name, [schema, job]] of Object.entries(STORABLE))
+for (const [name, [schema, job]] of Object.entries({ ...STORABLE, ...LARGE }))
   withJob(`all attempts and lists have the same value: ${name}`, job, async (raw) => {
     const queue = raw.json(schema)
     const [value, kept] = [await attempt(raw, schema), await keptFor(raw)]
@@ -67,7 +68,6 @@ for (const [name, [schema, job]] of Object.entries(STORABLE))
     assert.deepEqual((await Array.fromAsync(raw.json().jobs()))[0]?.value, job)
   })
 
-const manyRows = (length: number) => Array.from({ length }, (_, n) => ({ n }))
 const withCycle = (fields: object) => {
   const order = { ...fields, lines: [] as object[] }
   order.lines.push({ order })
@@ -82,7 +82,11 @@ const graph = (fields: object) => {
 
 for (const [name, [schema, job]] of Object.entries({
   ...UNSTORABLE,
-  'keys in 1,000 rows': [rows, manyRows(1_000)],
+  'keys in 20,000 rows': [rows, manyRows(20_000)],
+  'text that is too large once it is escaped': [
+    z.object({ path: z.string().default(() => randomUUID() + '/'.repeat(200_000)) }),
+    {},
+  ],
   'a cycle': [z.object({ key }).transform(withCycle), {}],
   'a flag for a missing id': [
     z.object({ id: z.string().optional() }).transform(({ id }) => ({ id: id ?? randomUUID(), isNew: !id })),
@@ -110,7 +114,7 @@ for (const [name, schema, job] of [
   ['a closure', z.object({}).transform(() => ({ run: () => {} })), {}],
   ['a cycle', z.object({}).transform(withCycle), {}],
   ['a graph', z.object({}).transform(graph), {}],
-  ['a large constant', z.object({ padding: z.string().default('x'.repeat(40_000)) }), {}],
+  ['a large constant', z.object({ padding: z.string().default('x'.repeat(2 ** 20)) }), {}],
 ] as [string, z.ZodType, unknown][])
   withJob(`a value that does not vary is delivered without a further request: ${name}`, job, async (_, db) => {
     const counted = countRequests(db)
@@ -155,7 +159,10 @@ withJob('the jobs of a schedule have different defaults', {}, async (_, db) => {
 })
 
 withJob('constants in many rows do not displace a key', { rows: manyRows(2_000) }, async (raw) => {
-  const schema = z.object({ rows: z.array(z.object({ n: z.number(), size: z.number().default(1) })), key })
+  const schema = z.object({
+    rows: z.array(z.object({ n: z.number(), note: z.string().default('x'.repeat(600)) })),
+    key,
+  })
   assert.deepEqual(await attempt(raw, schema), await attempt(raw, schema))
 })
 
@@ -218,3 +225,18 @@ withJob('a key is not stored for a row that the schema has moved away from its r
   const sorted = z.array(row.extend({ key })).transform((all) => all.toSorted((a, b) => a.tag.localeCompare(b.tag)))
   await assert.rejects(take(raw.json(sorted)), INVALID)
 })
+
+test('the largest defaults fit beside the longest id and error, and one more byte is rejected', () =>
+  TestCluster.with({ stores: 1 }, async ({ client: db }) => {
+    const queue = new Queue(db, 'q')
+    await queue.push('', { id: '€'.repeat(LIMITS.jobIdCharsMax) })
+    const defaults = '/"€'.repeat(1_000) + 'x'.repeat(LIMITS.jobDefaultsBytesMax - 11_000)
+    const lastError = '/'.repeat(LIMITS.jobErrorBytesMax)
+    const job = await take(queue)
+    const keep = defaultsOf(job)?.keep ?? assert.fail()
+    await assert.rejects(keep(`${defaults}x`), { code: 'INVALID_ARGUMENT' })
+    await keep(defaults)
+    await job.giveBack({ error: lastError })
+    const again = await take(queue)
+    assert.deepEqual([defaultsOf(again)?.kept === defaults, again.lastError], [true, lastError])
+  }))

@@ -34,6 +34,7 @@ export async function purge(
     const absentLocks = await fetchCompanions(jobs, page.items)
     for (const { key, revision } of page.items) {
       if (draft.fill >= FILL_MAX) return { count, next: toCursor(keys, key, end) }
+      await jobs.load(key)
       const [, taken] = jobs.companionsOf(key)
       const isUnlocked = taken !== undefined && absentLocks.has(taken) && draft.peek(taken) === undefined
       const isActive = taken !== undefined && !isUnlocked && draft.get(taken) !== undefined
@@ -54,9 +55,9 @@ export async function purge(
 async function fetchCompanions(jobs: JobTable, page: readonly { readonly key: Key }[]): Promise<ReadonlySet<Key>> {
   const all = page.map(({ key }) => jobs.companionsOf(key))
   const ofItems = all.filter((companions) => companions.length === 2)
-  await jobs.draft.fetch(all.filter((companions) => companions.length === 1).flat())
+  await jobs.draft.fetch([], all.filter((companions) => companions.length === 1).flat())
   await jobs.draft.fetchAdjacent(ofItems.map(([state]) => state))
-  return await jobs.draft.fetchAdjacent(ofItems.map(([, lock]) => lock))
+  return await jobs.draft.fetchAdjacent(ofItems.filter(([state]) => jobs.draft.has(state)).map(([, lock]) => lock))
 }
 
 /** Deletes the entries of `ids/` whose job no longer exists. Returns where to continue. */
@@ -78,10 +79,14 @@ export async function retryDeadLetters(
   const { draft, keys } = jobs
   const [start, end] = within(below(keys.dead), fromCursor(keys, cursor) ?? (await rangeToRetry(jobs, id)))
   const page = await draft.scan(start, end, PAGE_ITEMS)
-  await draft.fetch(page.items.flatMap(({ key }) => jobs.companionsOf(key)))
+  await draft.fetch(
+    [],
+    page.items.flatMap(({ key }) => jobs.companionsOf(key)),
+  )
   let count = 0
   for (const { key } of page.items) {
-    if (draft.fill >= FILL_MAX) return { count, next: toCursor(keys, key, end) }
+    await jobs.load(key)
+    if (draft.fill >= FILL_MAX || (count > 0 && !jobs.canMove(key))) return { count, next: toCursor(keys, key, end) }
     const letter = draft.get(key)
     if (letter === undefined) continue
     await jobs.add(letter.value, { ...jobs.remove(key), attempts: 0, sinceMs: jobs.wallMs })

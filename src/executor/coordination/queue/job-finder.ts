@@ -122,12 +122,16 @@ export class JobFinder {
   async #consider(candidates: readonly Key[]): Promise<void> {
     const jobs = this.#jobs
     const items = candidates.filter((key) => !this.#seen.has(key) && !this.ready.includes(key))
-    await jobs.draft.fetch(items.flatMap((key) => [key, ...jobs.companionsOf(key)]))
+    const states = items.map((key) => jobs.companionsOf(key)[0])
+    await jobs.draft.fetch(
+      items.flatMap((key) => [key, ...jobs.companionsOf(key).slice(1)]),
+      states,
+    )
     for (const key of items) {
-      const [, taken] = jobs.companionsOf(key)
+      const [state, taken] = jobs.companionsOf(key)
       const item = jobs.draft.peek(key)
       this.#seen.add(key)
-      this.#fetchedBytes += key.length + (item?.value.length ?? 0)
+      this.#fetchedBytes += key.length + jobs.draft.sizeOf(key) + jobs.draft.sizeOf(state)
       if (item !== undefined && taken !== undefined && jobs.draft.peek(taken) === undefined) this.ready.push(key)
     }
   }
@@ -167,10 +171,15 @@ export class JobFinder {
     const jobs = this.#jobs
     const { draft, keys, wallMs } = jobs
     const { items, next } = await draft.scan(keys.scheduled, keys.dueEnd(wallMs), PAGE_ITEMS)
-    await draft.fetch(items.flatMap(({ key }) => jobs.companionsOf(key)))
+    await draft.fetch(
+      [],
+      items.flatMap(({ key }) => jobs.companionsOf(key)),
+    )
     let left = items.length
     for (const { key } of items) {
       if (draft.fill >= PROMOTION_FILL) break
+      await jobs.load(key)
+      if (!jobs.canMove(key)) break
       const job = draft.get(key)
       if (job !== undefined) await jobs.requeue(key, job.value)
       left--

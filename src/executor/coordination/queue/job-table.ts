@@ -60,6 +60,16 @@ export class JobTable {
     return companionsOf(this.keys, key)
   }
 
+  /** Fetches the job's companions. A loop over jobs must end when the draft is full. */
+  load(key: Key): Promise<void> {
+    return this.draft.load(this.companionsOf(key))
+  }
+
+  /** Whether the round has room to write a loaded job under another key. */
+  canMove(key: Key): boolean {
+    return this.draft.fits(key, this.companionsOf(key)[0])
+  }
+
   /** The job's companions must have been fetched. Details in a key of their own never change. */
   stateOf(key: Key): JobState {
     const [state, taken] = this.companionsOf(key)
@@ -127,7 +137,7 @@ export class JobTable {
     const indexed = index.flatMap((key) => draft.get(key) ?? []).map(({ value }) => keys.base + bytesToLatin1(value))
     for (const key of [...indexed, keys.impliedKey(id)]) {
       if (key === undefined || key.length > LIMITS.keyBytesMax) continue
-      await draft.fetch(this.companionsOf(key))
+      await this.load(key)
       const stored = this.stateOf(key).id
       const matches = isStoredOnly ? stored === id : key === keys.base + id || keys.publicId(key, stored) === id
       if (matches && (await draft.revisionOf(key)) !== 0) return key

@@ -22,6 +22,6 @@ export function describeJob(
   value: Uint8Array,
   { id, attempts, details }: JobState,
 ): DescribedJob {
-  draft.addOutput(key.length + value.length + (details === undefined ? 0 : JSON.stringify(details).length))
+  draft.addOutput(key.length + value.length + (details === undefined ? 0 : Buffer.byteLength(JSON.stringify(details))))
   return { id: keys.publicId(key, id), ...encodeValue(value), attempts, ...details }
 }

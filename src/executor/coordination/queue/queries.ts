@@ -27,7 +27,6 @@ import { decodeDefinition, publicTime, timerKey } from './schedules.ts'
 /** A response ends after this many scans, even if they have found only jobs in other states. */
 const SCANS_MAX = 4
 const SCAN_ITEMS_MIN = 100
-/** Details of unknown size are fetched for this many jobs at a time. */
 const SCAN_ITEMS_MAX = 250
 
 export async function runQuery(
@@ -77,7 +76,10 @@ async function listJobs(
     for (let start: Key | undefined = part[0]; start !== undefined && start < end;) {
       if (scans++ === SCANS_MAX) return { jobs, next: await boundedCursor(draft, keys, start, end) }
       const page = await draft.scan(start, end, Math.min(SCAN_ITEMS_MAX, Math.max(SCAN_ITEMS_MIN, limit + 1)))
-      await draft.fetch(page.items.flatMap(({ key }) => companionsOf(keys, key)))
+      await draft.fetch(
+        [],
+        page.items.flatMap(({ key }) => companionsOf(keys, key)),
+      )
       for (const item of page.items) {
         if (jobs.length === limit || draft.fill >= 1)
           return { jobs, next: await boundedCursor(draft, keys, item.key, end) }
@@ -117,7 +119,9 @@ async function listed(
   { key, value }: Item,
   wanted: JobStateName | undefined,
 ): Promise<ListedJob | undefined> {
-  const [companion, taken] = companionsOf(keys, key)
+  const companions = companionsOf(keys, key)
+  const [companion, taken] = companions
+  await draft.load(companions)
   const stored = draft.peek(companion)?.value
   const job = keys.stateOf(key, stored)
   let state: JobStateName = 'waiting'

@@ -94,13 +94,17 @@ class QueueEvaluation implements Evaluation {
 
   fetch(operations: readonly Operation[]): Promise<void> {
     const { draft, keys } = this.#jobs
-    const keysOf = (operation: Operation): Key[] => {
-      if (operation.name === 'queues/push')
-        return operation.id === undefined ? [keys.last] : [keys.last, keys.idKey(operation.id)]
+    const small: Key[] = []
+    const states: Key[] = []
+    for (const operation of operations) {
+      if (operation.name === 'queues/push') small.push(keys.last)
+      if (operation.name === 'queues/push' && operation.id !== undefined) small.push(keys.idKey(operation.id))
       const number = 'receipt' in operation ? decodeReceipt(operation.receipt)?.number : undefined
-      return number === undefined ? [] : [keys.attempts + number, keys.taken + number]
+      if (number === undefined) continue
+      small.push(keys.taken + number)
+      if (operation.name !== 'queues/renew') states.push(keys.attempts + number)
     }
-    return draft.fetch(operations.flatMap(keysOf))
+    return draft.fetch(small, states)
   }
 
   async apply(operation: Operation): Promise<object> {
@@ -164,16 +168,19 @@ class QueueEvaluation implements Evaluation {
     return await this.#finder.has(count, demand, isExact)
   }
 
-  grant(poll: Take): Completion | undefined {
+  async grant(poll: Take): Promise<Completion | undefined> {
     const { limit = 1, maxAttempts = Number.POSITIVE_INFINITY } = poll
     const jobs = this.#jobs
     const deliveries: Completion[] = []
     while (deliveries.length < limit && jobs.draft.fill < 1) {
-      const key = this.#finder.ready.shift()
+      const [key] = this.#finder.ready
       if (key === undefined) break
+      await jobs.load(key)
+      const state = jobs.stateOf(key)
+      if (state.attempts >= maxAttempts && !jobs.canMove(key)) break
+      this.#finder.ready.shift()
       const [attempts, taken] = jobs.companionsOf(key) as [Key, Key]
       jobs.draft.get(taken)
-      const state = jobs.stateOf(key)
       const error = state.isDelivered ? LEASE_EXPIRED : undefined
       if (state.attempts >= maxAttempts) jobs.bury(key, error)
       else deliveries.push(this.#deliver(poll, key, jobs.withError(state, error), attempts, taken))
@@ -242,7 +249,7 @@ class QueueEvaluation implements Evaluation {
   /** Returns an undelivered job and its attempt. */
   async #undo(number: string): Promise<void> {
     const { draft, keys } = this.#jobs
-    await draft.fetch([keys.attempts + number])
+    await this.#jobs.load(keys.items + number)
     const state = this.#jobs.stateOf(keys.items + number)
     if (state.attempts > 0)
       draft.put(keys.attempts + number, encodeJobState({ ...state, attempts: state.attempts - 1, isDelivered: false }))
@@ -274,6 +281,7 @@ class QueueEvaluation implements Evaluation {
       return false
     }
     this.#schedules.noteWorker(lock.since ?? jobs.wallMs)
+    if (operation.name !== 'queues/renew') await jobs.load(key)
     if (operation.name === 'queues/done') jobs.remove(key)
     else if (operation.name === 'queues/renew') draft.touch(keys.taken + number, operation.ttl ?? lock.ttl)
     else if (operation.name === 'queues/keep-defaults')
