@@ -49,12 +49,17 @@ export async function startMockS3(t: TestContext) {
     if (reply !== undefined) return response.writeHead(reply.status, reply.headers).end(reply.body)
     const url = new URL(`http://${request.headers.host}${request.url}`)
     state.lastUrl = url.hostname + url.pathname
-    const key = decodeURIComponent(url.pathname).replace(/^\/(bucket\/)?/, '')
+    const key = decodeURIComponent(url.pathname).replace(/^\/(bucket\/|bucket--[\w-]+\/+)?/, '')
     const fail = (status: number, code: string) =>
       response.writeHead(status).end(element('Error', element('Code', code)))
     if (state.isExpired(request)) return fail(400, 'ExpiredToken')
     if (state.isDenied(request.method, key)) return fail(403, 'AccessDenied')
     const query = url.searchParams
+    if (query.has('session')) {
+      const fields = ['AccessKeyId', 'SecretAccessKey', 'SessionToken'].map((name) => element(name, 'session'))
+      const credentials = element('Credentials', fields.join('') + element('Expiration', '2099-01-01T00:00:00Z'))
+      return response.end(element('CreateSessionResult', credentials))
+    }
     if (key === '')
       return response.end(query.has('uploads') ? uploadListing(uploads, query) : listing(objects, query, state.paging))
     if (query.has('uploads')) {
@@ -107,8 +112,8 @@ export async function startMockS3(t: TestContext) {
   // The SDK reads this from the process.
   process.env.AWS_EC2_METADATA_DISABLED = 'true'
   /** The storage retries without a delay. */
-  const open = (more: Record<string, string> = {}) =>
-    openStorage('s3://bucket/prod', {
+  const open = (more: Record<string, string> = {}, bucket = 'bucket') =>
+    openStorage(`s3://${bucket}/prod`, {
       env: { ...env, ...more },
       clock: { ...clock, after: (_, run) => clock.after(0, run) },
     })

@@ -11,6 +11,7 @@ const IDLE_MS = 20_000
 const CREDENTIALS_HINT = 'check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, and the bucket policy'
 const ENDPOINT_HINT = 'check that the bucket exists, and the values of AWS_ENDPOINT_URL and AWS_REGION'
 const PROXY_HINT = 'check AWS_ENDPOINT_URL, and any proxy before the server'
+const SIZE_HINT = 'raise the limit on request bodies in the proxy before the server; files are sent in parts of 8 MiB'
 const EXPIRED_CREDENTIALS = ['ExpiredToken', 'ExpiredTokenException', 'TokenRefreshRequired']
 const TRANSIENT_ERRORS = ['RequestTimeout', 'BadDigest', 'NoSuchUpload']
 
@@ -82,6 +83,10 @@ export function isRetryable({ name }: Error): boolean {
   return TRANSIENT_ERRORS.includes(name) || EXPIRED_CREDENTIALS.includes(name)
 }
 
+export function isRejection(status: number | undefined): boolean {
+  return status !== undefined && status >= 300 && status < 500 && ![408, 409, 429].includes(status)
+}
+
 /** Without keys in the environment, the SDK looks for a profile, a web identity, and a container or instance role. */
 function configOf(env: Context['env']): S3ClientConfig & { readonly ignoreCache: boolean } {
   const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey, AWS_SESSION_TOKEN: token } = env
@@ -118,14 +123,16 @@ function storageError(
   const { name, message, code, $metadata } = error
   const status = $metadata?.httpStatusCode
   const text = `${what}: ${printable(message || code || name)}${status === undefined ? '' : ` (HTTP ${status})`}`
-  if (error instanceof ForeignResponse) return new StorageError(EXIT.unavailable, 'UNAVAILABLE', text, [], PROXY_HINT)
+  if (error instanceof ForeignResponse)
+    return error.status === 413
+      ? new StorageError(EXIT.failed, 'INVALID_ARGUMENT', text, [], SIZE_HINT)
+      : new StorageError(EXIT.unavailable, 'UNAVAILABLE', text, [], PROXY_HINT)
   if (needsCredentials) return new StaleCredentials(EXIT.unavailable, 'UNAVAILABLE', text, [], CREDENTIALS_HINT)
   if (status === 507 || name.endsWith('QuotaExceeded')) return new StorageError(EXIT.unavailable, 'DISK_FULL', text)
   if (status === 403) return new AccessDenied(EXIT.failed, 'PERMISSION_DENIED', text, [], CREDENTIALS_HINT)
   if (status === 401 || name === 'CredentialsProviderError')
     return new StorageError(EXIT.failed, 'PERMISSION_DENIED', text, [], CREDENTIALS_HINT)
-  const isRejected = status !== undefined && status >= 300 && status < 500 && ![408, 409, 429].includes(status)
-  return isRejected && !TRANSIENT_ERRORS.includes(name)
+  return isRejection(status) && !TRANSIENT_ERRORS.includes(name)
     ? new StorageError(EXIT.failed, 'INVALID_ARGUMENT', text, [], ENDPOINT_HINT)
     : new StorageError(EXIT.unavailable, 'UNAVAILABLE', text)
 }

@@ -3,7 +3,8 @@
  *
  * The SDK takes any 2xx for a success, and leaves out the fields that it does not find, so an HTML page is an empty
  * listing or a stored object. It also names any 404 `NotFound`. Here, a response counts only if it has what S3 always
- * sends for that operation. Any other is an outage: it says nothing about the bucket, and the request is retried.
+ * sends for that operation. Any other says nothing about the bucket, and is an outage unless it refuses the
+ * request's size.
  *
  * A request id is no such evidence, because some compatible servers send none.
  */
@@ -11,20 +12,28 @@ import { hash } from 'node:crypto'
 import type {
   CompleteMultipartUploadOutput,
   CreateMultipartUploadOutput,
+  CreateSessionOutput,
   GetObjectOutput,
   ListObjectsOutput,
   S3,
 } from '@aws-sdk/client-s3'
 
 export class ForeignResponse extends Error {
+  readonly status: number | undefined
+
   constructor(status: number | undefined) {
     super(`the response is incomplete, or does not come from S3 (HTTP ${status})`)
+    this.status = status
   }
 }
 
 interface Exchange {
   readonly input: { readonly Prefix?: string }
-  readonly output: CompleteMultipartUploadOutput & CreateMultipartUploadOutput & GetObjectOutput & ListObjectsOutput
+  readonly output: CompleteMultipartUploadOutput &
+    CreateMultipartUploadOutput &
+    Partial<CreateSessionOutput> &
+    GetObjectOutput &
+    ListObjectsOutput
   /** The SDK has buffered the body, except that of GetObject. */
   readonly response: { readonly statusCode: number; readonly body: Uint8Array }
 }
@@ -42,6 +51,8 @@ const IS_SUCCESS: Readonly<Record<string, (exchange: Exchange) => boolean>> = {
   CompleteMultipartUploadCommand: ({ output }) => Boolean(output.ETag || output.Key),
   DeleteObjectCommand: isDeleted,
   AbortMultipartUploadCommand: isDeleted,
+  // The SDK sends this itself, to sign the requests for a directory bucket.
+  CreateSessionCommand: ({ output }) => output.Credentials !== undefined,
 }
 
 /** Makes the client reject with ForeignResponse. Errors from the network and the sources of credentials are unchanged. */

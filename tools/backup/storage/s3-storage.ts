@@ -3,7 +3,7 @@ import path from 'node:path'
 import type { CompletedPart, ListObjectsOutput, PutObjectRequest, S3 } from '@aws-sdk/client-s3'
 import { present } from '../../../src/base/index.ts'
 import { EXIT } from '../../cli/index.ts'
-import { AccessDenied, ignoreMissing, isRetryable, type S3Bucket, type S3Object } from './s3-bucket.ts'
+import { AccessDenied, ignoreMissing, isRejection, isRetryable, type S3Bucket, type S3Object } from './s3-bucket.ts'
 import { ForeignResponse, provesContent } from './s3-responses.ts'
 import { isSameContent, type Storage, StorageError, type StoredFile, type Upload } from './storage.ts'
 
@@ -172,13 +172,21 @@ function putObjectIf(
 async function abortUploads(bucket: S3Bucket, prefix: string): Promise<void> {
   try {
     await bucket.request('deleted', prefix, async (s3, { Bucket }) => {
-      const { Uploads = [] } = await s3.listMultipartUploads({ Bucket, Prefix: prefix })
+      const { Uploads = [] } = (await s3.listMultipartUploads({ Bucket, Prefix: prefix }).catch(ignoreRefusal)) ?? {}
       for (const { Key, UploadId } of Uploads)
         await s3.abortMultipartUpload({ Bucket, Key, UploadId }).catch(ignoreMissing)
     })
   } catch (error) {
     if (!(error instanceof StorageError)) throw error
   }
+}
+
+/** A proxy may forbid an optional request, and a server may lack it. Neither is an outage. */
+function ignoreRefusal(error: Error & { $metadata?: { httpStatusCode?: number } }): undefined {
+  const isForeign = error instanceof ForeignResponse
+  const status = isForeign ? error.status : error.$metadata?.httpStatusCode
+  if (status === 501 || (isForeign && isRejection(status))) return undefined
+  throw error
 }
 
 function contentOf(body: Buffer) {

@@ -31,6 +31,8 @@ const REPLIES = {
 /** Two parts. */
 const LARGE = Buffer.alloc(8 * 1024 * 1024 + 1, 'x')
 
+const listsUploads = ({ method, url = '' }: IncomingMessage): boolean => method === 'GET' && /[?&]uploads/.test(url)
+
 /** Answers every second request of each method and URL, beginning with the first. */
 function alternating(reply: ProxyReply): (request: IncomingMessage) => ProxyReply | undefined {
   const answered = new Set<string>()
@@ -42,11 +44,13 @@ function alternating(reply: ProxyReply): (request: IncomingMessage) => ProxyRepl
 }
 
 for (const [name, reply] of Object.entries(REPLIES))
-  test(`${name} is an outage for every operation`, async (t) => {
+  test(`${name} is an outage for every required operation`, async (t) => {
     const s3 = await startMockS3(t)
     const storage = await s3.open()
     const names = ['a', 'b', 'c', 'd', 'e']
-    s3.proxy = alternating(reply)
+    const answer = alternating(reply)
+    s3.proxy = (request) =>
+      reply.status >= 300 && reply.status < 500 && listsUploads(request) ? undefined : answer(request)
     for (const name of names) await storage.write(name, name)
     assert.deepEqual(await storage.list(), names)
     assert.deepEqual([String(await storage.read('a')), await storage.modifiedMs('a')], ['a', s3.nowMs])
@@ -63,6 +67,41 @@ for (const [name, reply] of Object.entries(REPLIES))
     await assert.rejects(storage.writeIf('lease', undefined, Buffer.from('holder')), UNAVAILABLE)
     assert.equal(s3.objects.size, 0)
   })
+
+test("a proxy's limit on the size of requests is no outage", async (t) => {
+  const s3 = await startMockS3(t)
+  const storage = await s3.open()
+  let requests = 0
+  s3.proxy = () => {
+    requests++
+    return { status: 413, body: PAGE }
+  }
+  const fatal = { code: 'INVALID_ARGUMENT', exitCode: EXIT.failed }
+  await assert.rejects(storage.write('a', 'a'), fatal)
+  await assert.rejects(storage.writeIf('a', undefined, Buffer.from('a')), fatal)
+  assert.equal(requests, 2)
+})
+
+test('a refused listing of uploads is not retried', async (t) => {
+  const s3 = await startMockS3(t)
+  const storage = await s3.open()
+  const missing = { status: 501, body: '<Error><Code>NotImplemented</Code></Error>' }
+  for (const reply of [REPLIES['a 403'], REPLIES['an empty 404'], missing]) {
+    await storage.write('a', 'a')
+    let listings = 0
+    s3.proxy = (request) => (listsUploads(request) && ++listings ? reply : undefined)
+    await storage.removeAll()
+    assert.deepEqual([listings, s3.objects.size], [1, 0])
+  }
+})
+
+test('a directory bucket is used through a session', async (t) => {
+  const s3 = await startMockS3(t)
+  s3.isExpired = ({ url, headers }) => !url?.includes('?session') && headers['x-amz-s3session-token'] !== 'session'
+  const storage = await s3.open({}, 'bucket--usw2-az1--x-s3')
+  await storage.write('a', 'content')
+  assert.deepEqual([await storage.list(), String(await storage.read('a'))], [['a'], 'content'])
+})
 
 test('a listing that is cut off, or is of another prefix, is an outage', async (t) => {
   const s3 = await startMockS3(t)
