@@ -224,6 +224,80 @@ test('a clock that is set back by less than an hour repeats no time, also under 
     assertEverySecond(timesOf(await jobs), nextAt, 11)
   }))
 
+const setClock = (skew: { ms: number }, time: string) => Object.assign(skew, { ms: Date.parse(time) - Date.now() })
+
+for (const [cron, behindHours, expected] of [
+  ['0 2 * * *', 48, ['2027-03-10T02:00Z']],
+  ['0 * * * *', 3, ['2027-03-10T02:00Z']],
+  ['0 0 1 1 *', 365 * 24, []],
+] as const)
+  test(`a clock that is briefly ${behindHours} hours behind adds no job to ${cron}`, (t) =>
+    TestCluster.with(CLUSTER, async ({ client: db }) => {
+      const skew = setClock(skewClocks(t), '2027-03-10T01:59:58Z')
+      const queue = new Queue(db, 'q')
+      await queue.schedule('s', { cron }, 'v')
+      const jobs = workFor(queue, 20_000)
+      await sleep(8_000)
+      skew.ms -= behindHours * HOUR_MS
+      await sleep(3_000)
+      skew.ms += behindHours * HOUR_MS
+      assert.deepEqual(timesOf(await jobs), expected.map(Date.parse))
+      assert.equal((await queue.schedules())[0]?.nextAt, timeAfter({ cron }, Date.now() + skew.ms))
+    }))
+
+test('a clock that is briefly behind releases no time that was merged, or that precedes a schedule of 0.8.0', (t) =>
+  TestCluster.with(CLUSTER, async (cluster) => {
+    const skew = setClock(skewClocks(t), '2027-03-10T12:00Z')
+    const missedAt = Date.parse('2027-03-01T02:00Z')
+    await storeSchedule(cluster, 'daily', { cron: '0 2 * * *', nextAt: missedAt })
+    await storeSchedule(cluster, 'yearly', { cron: '0 0 1 1 *', nextAt: Date.parse('2028-01-01') })
+    const jobs = workFor(new Queue(cluster.client, 'q'), 10_000)
+    await sleep(3_000)
+    skew.ms -= YEAR_MS
+    await sleep(3_000)
+    skew.ms += YEAR_MS
+    assert.deepEqual(timesOf(await jobs), [missedAt])
+  }))
+
+test('a clock that is behind repeats only the times that it shows, although a worker is busy at its correction', (t) =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const skew = setClock(skewClocks(t), '2027-03-10T01:59:55Z')
+    const queue = new Queue(db, 'q')
+    await queue.schedule('s', { cron: '* * * * *' }, 'v')
+    const jobs = workFor(queue, 130_000, () => sleep(20_000), { concurrency: 2 })
+    await sleep(30_000)
+    skew.ms -= 3 * HOUR_MS
+    await sleep(40_000)
+    skew.ms += 3 * HOUR_MS
+    const times = ['09T23:01', '10T02:00', '10T02:01', '10T02:02'].map((time) => Date.parse(`2027-03-${time}Z`))
+    assert.deepEqual(timesOf(await jobs), times)
+  }))
+
+test('a schedule that was stored under a clock one period ahead misses no time', (t) =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const skew = setClock(skewClocks(t), '2028-03-10T12:00Z')
+    const queue = new Queue(db, 'q')
+    await queue.schedule('s', { cron: '0 0 1 1 *' }, 'v')
+    setClock(skew, '2027-03-10T12:00Z')
+    assert.deepEqual(await workFor(queue, 2_000), [])
+    setClock(skew, '2027-12-31T23:59:58Z')
+    assert.deepEqual(timesOf(await workFor(queue, 5_000)), [Date.parse('2028-01-01')])
+  }))
+
+test('a job that was delayed under a clock that was ahead is listed, and can be replaced', (t) =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const skew = Object.assign(skewClocks(t), { ms: YEAR_MS })
+    const queue = new Queue(db, 'q')
+    await queue.push('v', { delay: 1_000 })
+    skew.ms = 0
+    for await (const { id, value, dueAt = 0 } of queue.jobs({ state: 'delayed' })) {
+      assert(dueAt > Date.now() + YEAR_MS)
+      await queue.push(value)
+      await queue.cancel(id)
+    }
+    assert.deepEqual([(await workFor(queue, 2_000)).length, (await queue.counts()).delayed], [1, 0])
+  }))
+
 test('a daily time that a wrong clock has released early is not released again', () =>
   TestCluster.with(CLUSTER, async (cluster) => {
     const queue = new Queue(cluster.client, 'q')

@@ -12,6 +12,7 @@
  * A leader also *reviews* the definitions, a page at a time: when it starts to serve the queue, once a minute, and after a
  * step of its clock. It moves a timer that is further ahead than any clock within an hour of its own would have set it.
  * That repairs the work of a wrong clock, and resumes a *suspended* schedule, whose next time a leader could not evaluate.
+ * If the reviewer's own clock was the wrong one, the timer lands before `lastAt`, and skips to there after the correction.
  *
  * Invariant: a timer counts only while its definition has its time. A restore can leave others, which are deleted when
  * they are due.
@@ -49,7 +50,7 @@ interface Definition {
   readonly cron: string
   readonly timeZone: string
   readonly nextAt: number
-  /** The last released time, which a leader with a slower clock must not choose again. */
+  /** The times up to this one have been released or merged, or precede the definition. 0.8.0 stores 0 before the first. */
   readonly lastAt: number
 }
 
@@ -136,11 +137,11 @@ export class Schedules {
     const bytes = Buffer.from(value, 'base64')
     const stored = await this.#definition(name)
     const isSame = stored?.cron === cron && stored.timeZone === timeZone
-    const lastAt = stored?.lastAt ?? 0
-    const nextAt =
-      stored !== undefined && (isSame || stored.nextAt <= wallMs)
-        ? this.#reviewedTime(name, { ...stored, cron, timeZone })
-        : this.#firstTime(name, { cron, timeZone }, lastAt, wallMs)
+    const keepsTime = stored !== undefined && (isSame || stored.nextAt <= wallMs)
+    const lastAt = keepsTime ? stored.lastAt : Math.max(stored?.lastAt ?? 0, wallMs)
+    const nextAt = keepsTime
+      ? this.#reviewedTime(name, { ...stored, cron, timeZone })
+      : this.#firstTime(name, { cron, timeZone }, lastAt, wallMs)
     const timer = timerKey(keys, name, nextAt)
     await draft.fetch([timer])
     const current = draft.get(timer)?.value
@@ -224,19 +225,20 @@ export class Schedules {
 
   /** Validates the definition only if it changes, so that a review does not conflict with other writers. */
   async #repair(name: string): Promise<void> {
-    const { draft, keys } = this.#jobs
+    const { draft, keys, wallMs } = this.#jobs
     const found = draft.peek(keys.schedules + name)
     const stored = found && decodeDefinition(found.value)
     if (stored === undefined || idIn(name) === undefined) return
     const nextAt = this.#reviewedTime(name, stored)
-    if (nextAt === stored.nextAt) return
+    const lastAt = stored.lastAt || Math.min(wallMs, nextAt)
+    if (nextAt === stored.nextAt && lastAt === stored.lastAt) return
     const timer = timerKey(keys, name, stored.nextAt)
     await draft.fetch([timer])
     const value = draft.get(timer)?.value
     if (value === undefined) return
     draft.get(keys.schedules + name)
     draft.delete(timer)
-    this.#store(name, { ...stored, nextAt }, value)
+    this.#store(name, { ...stored, nextAt, lastAt }, value)
   }
 
   /** The times that a suspended schedule has missed give one job, like any others that passed without a worker. */
@@ -247,7 +249,7 @@ export class Schedules {
     return this.#isTooFarAhead(stored, nextAt) ? this.#firstTime(name, stored, lastAt, wallMs) : nextAt
   }
 
-  /** Returns the first time after both `afterMs` and the last released time, unless a wrong clock released that. */
+  /** Returns the first time after both `afterMs` and `lastAt`, unless a wrong clock set that. */
   #firstTime(name: string, times: Times, lastAt: number, afterMs: number): number {
     return this.#timeAfter(name, times, this.#isTooFarAhead(times, lastAt) ? afterMs : Math.max(afterMs, lastAt))
   }
@@ -286,11 +288,18 @@ export class Schedules {
     draft.delete(timer)
     if (stored?.nextAt !== dueMs) return
     let { nextAt, lastAt } = stored
+    if (nextAt < lastAt && lastAt <= untilMs) {
+      this.#store(name, { ...stored, nextAt: this.#timeAfter(name, stored, lastAt) }, value)
+      return
+    }
     do {
       await jobs.add(value, { id: undefined, attempts: 0, sinceMs: nextAt, details: { scheduledAt: nextAt } })
       lastAt = nextAt
-      nextAt = this.#timeAfter(name, stored, Math.max(nextAt, sinceMs))
+      nextAt = this.#timeAfter(name, stored, lastAt)
+      if (nextAt <= sinceMs) [lastAt, nextAt] = [sinceMs, this.#timeAfter(name, stored, sinceMs)]
     } while (nextAt <= untilMs && draft.fill < RELEASE_FILL)
+    // This clock may be behind. Its correction would release each time again, unless the step is long enough to merge them.
+    if (stored.lastAt - lastAt <= CATCH_UP_MS_MAX) lastAt = Math.max(lastAt, stored.lastAt)
     this.#store(name, { ...stored, nextAt, lastAt }, value)
   }
 
