@@ -203,6 +203,14 @@ export const COORDINATION_MUTANTS: readonly Mutant[] = [
     breaks: 'a clock that is set back by less than an hour repeats no time',
   },
   {
+    id: 'queue: release old times after a clock was behind',
+    area: 'coordination',
+    file: 'src/executor/coordination/queue/schedules.ts',
+    before: 'nextAt < lastAt && lastAt <= untilMs',
+    after: 'false',
+    breaks: 'the correction of a clock that was behind repeats no time',
+  },
+  {
     id: 'queue: skip a due time at a restart',
     area: 'coordination',
     file: 'src/executor/coordination/queue/schedules.ts',
