@@ -25,7 +25,6 @@
  *
  * Serving everything with Node's parser and Hono would be simpler, but slower; `fast-path/fast-path.ts` has figures.
  */
-import { EventEmitter } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { getRequestListener } from '@hono/node-server'
 import { MemoryBudget, Shares, silentEvents, silentTracer, sleep } from '../base/index.ts'
@@ -147,7 +146,7 @@ class RunningGateway implements Gateway {
     const direct: HotRoutes = new HotRoutes(routes, middleware)
     const hot = options.fastPath === false ? undefined : direct
     this.#listener = options.listen && new Listener({ services, set, app: this.#app, hot, tls: options.tls })
-    if (this.#listener !== undefined) this.#pauses.servers.add(this.#listener.server)
+    if (this.#listener !== undefined) this.#pauses.addOwnServer(this.#listener.server)
   }
 
   get address(): string {
@@ -160,14 +159,15 @@ class RunningGateway implements Gateway {
   })
 
   async fetch(request: Request, bindings?: unknown): Promise<Response> {
-    const server = Object(bindings).incoming?.socket?.server
-    if (server instanceof EventEmitter) this.#pauses.servers.add(server)
     const adapter = new MountedAdapter(request, bindings)
     const exchange = new Exchange(this.#services, this.#set, adapter)
     const { response } = adapter.builder
-    if (!this.#draining) return await this.#app.fetch(request, { exchange, response })
-    exchange.sendError(draining())
-    return await response
+    if (this.#draining) {
+      exchange.sendError(draining())
+      return await response
+    }
+    exchange.pausedMs = Math.max(exchange.pausedMs, this.#pauses.pausedMsOf(Object(bindings).incoming))
+    return await this.#app.fetch(request, { exchange, response })
   }
 
   get tokenPolicy(): TokenPolicy | undefined {

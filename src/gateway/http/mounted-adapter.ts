@@ -17,13 +17,16 @@ export class MountedAdapter implements ConnectionAdapter {
   readonly isComplete = true
   readonly builder = new ResponseBuilder(() => this.disconnect())
   readonly #request: Request
+  /** The request's signal misses a connection that closed while the application's middleware ran. */
+  readonly #connection: { readonly destroyed?: boolean } | undefined
   readonly #isConsumed: boolean
   #isDisconnected = false
   #whenClosed: (() => void) | undefined
 
   constructor(request: Request, bindings: unknown) {
     // Hono's Node server presents a consumed Node stream as an empty body, unless the platform has kept it as `rawBody`.
-    const { readableDidRead, rawBody } = Object(Object(bindings).incoming)
+    const { readableDidRead, rawBody, socket } = Object(Object(bindings).incoming)
+    this.#connection = socket
     this.#isConsumed = readableDidRead === true && !(rawBody instanceof Buffer)
     const { host, pathname, search } = new URL(request.url)
     this.method = request.method
@@ -35,7 +38,7 @@ export class MountedAdapter implements ConnectionAdapter {
   }
 
   get isAbandoned(): boolean {
-    return this.#isDisconnected || this.#request.signal.aborted
+    return this.#isDisconnected || this.#request.signal.aborted || this.#connection?.destroyed === true
   }
 
   readBody(declaredBytes: number | undefined, sink: BodySink): void {

@@ -5,7 +5,8 @@
  * The arrival time within the pause is unknown, so a caller can still be waiting for a write that has expired. It
  * receives OVERLOADED, which the clients retry. A late read is harmless, and is served.
  */
-import type { EventEmitter } from 'node:events'
+import { EventEmitter } from 'node:events'
+import type { IncomingMessage } from 'node:http'
 import { type Clock, nextTurn, PauseMeter } from '../../base/index.ts'
 import { CALLS_PATH } from '../../protocol/calls/index.ts'
 import { rejection } from '../failures.ts'
@@ -23,13 +24,39 @@ const READ_TURNS = 3
 const BACKLOG_TURNS_MAX = 512 + READ_TURNS
 
 export class GatewayPauses extends PauseMeter {
+  readonly #clock: Clock
   /** The gateway's own server, and those of the application in which it is mounted. */
-  readonly servers: Set<EventEmitter>
+  readonly #servers: Set<EventEmitter>
+  /** The requests that an application's server has read after a pause. Its middleware may outlast the backlog. */
+  readonly #waited = new WeakMap<object, number>()
 
   constructor(clock: Clock) {
     const servers = new Set<EventEmitter>()
     super(clock, () => readBacklog(clock, [...servers]))
-    this.servers = servers
+    this.#clock = clock
+    this.#servers = servers
+  }
+
+  addOwnServer(server: EventEmitter): void {
+    this.#servers.add(server)
+  }
+
+  /** Returns the pause for which a mounted request had waited when Node read it. Its server is observed from now on. */
+  pausedMsOf(incoming: IncomingMessage | undefined): number {
+    const { server } = Object(incoming?.socket)
+    if (server instanceof EventEmitter && !this.#servers.has(server))
+      this.#servers.add(server.prependListener('request', this.#onRequest))
+    return (incoming && this.#waited.get(incoming)) ?? 0
+  }
+
+  override stop(): void {
+    super.stop()
+    for (const server of this.#servers) server.off('request', this.#onRequest)
+  }
+
+  readonly #onRequest = (incoming: IncomingMessage): void => {
+    const pausedMs = this.pausedMs(this.#clock.nowMs())
+    if (pausedMs > 0) this.#waited.set(incoming, pausedMs)
   }
 }
 

@@ -5,6 +5,7 @@ import { createServer } from 'node:http'
 import { type AddressInfo, connect, type Socket } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
+import { setTimeout as delay } from 'node:timers/promises'
 import { connect as connectClient } from '../../../src/index.ts'
 import { poll } from '../../../tools/dev/cluster/poll.ts'
 import { realClock } from '../../support/clocks/real-clock.ts'
@@ -74,6 +75,20 @@ for (const isMounted of [false, true])
     pause(30_000)
     assert.deepEqual(new Set(await Promise.all(statuses)), new Set([429]))
   })
+
+test("a pause counts for a write that an application's middleware passes on after the backlog", async (t) => {
+  const { h, pause } = await start(t, { allowAnonymous: true })
+  const server = createServer((...exchange) => void delay(50).then(() => h.gateway.handler(...exchange)))
+  t.after(() => server.close())
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const open = () => connect((server.address() as AddressInfo).port, '127.0.0.1')
+  assert.equal(await send(open(), request('GET', 'absent', 20_000)), 404)
+  const status = send(open(), request('PUT', 'k', 20_000))
+  pause(30_000)
+  assert.equal(await status, 429)
+  await h.gateway.close()
+  assert.equal(server.listenerCount('request'), 1)
+})
 
 test('the calls of a client that is still waiting are rejected once, and succeed', async (t) => {
   const { h, pause } = await start(t)
