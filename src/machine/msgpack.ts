@@ -7,8 +7,8 @@ const RULES: MsgpackRules = {
   // Deeper than any real message, but shallow enough for recursive decoders.
   depthMax: 64,
   containersMax: Number.POSITIVE_INFINITY,
-  // The encoder writes a lone surrogate as invalid UTF-8. A message or a stored command with one must stay readable.
-  requiresUtf8: false,
+  // The encoder writes a lone surrogate as invalid UTF-8. A stored command may have one, or a label `constructor`.
+  isStrict: false,
 }
 
 /** Safe to share: calls are synchronous, and the library clones an instance on re-entry. */

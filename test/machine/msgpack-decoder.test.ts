@@ -5,7 +5,7 @@ import * as fc from 'fast-check'
 import { decodeMsgpack, type MsgpackRules } from '../../src/machine/index.ts'
 import { TEST_SEED } from '../support/seed.ts'
 
-const RULES: MsgpackRules = { depthMax: 16, containersMax: 1000, requiresUtf8: true }
+const RULES: MsgpackRules = { depthMax: 16, containersMax: 1000, isStrict: true }
 
 function resultOf(hex: string, rules: Partial<MsgpackRules> = {}): unknown {
   const decoded = decodeMsgpack(Buffer.from(hex, 'hex'), { ...RULES, ...rules })
@@ -25,7 +25,7 @@ const { document } = fc.letrec((tie) => ({
     fc.array(tie('document')),
     fc
       .array(fc.tuple(text, tie('document')))
-      .map((entries) => Object.fromEntries(entries.filter(([key]) => key !== '__proto__'))),
+      .map((entries) => Object.fromEntries(entries.filter(([key]) => !['__proto__', 'constructor', 'prototype'].includes(key)))),
   ),
 }))
 

@@ -43,6 +43,14 @@ export const PAUSE_MUTANTS: readonly Mutant[] = [
     breaks: 'a gateway starts no write after its deadline',
   },
   {
+    id: 'renew the passed deadline of a range delete',
+    area: 'pauses',
+    file: 'src/gateway/routes/kv/range.ts',
+    before: "if (exchange.remainingMs === 0) throw rejection('TIMEOUT'",
+    after: "if (exchange.remainingMs < 0) throw rejection('TIMEOUT'",
+    breaks: 'a range delete does not continue after a pause that outlasted its timeout',
+  },
+  {
     id: 'give an expired step a millisecond',
     area: 'pauses',
     file: 'src/router/route.ts',
@@ -61,8 +69,8 @@ export const PAUSE_MUTANTS: readonly Mutant[] = [
   {
     id: 'accept a write that waited for a paused store',
     area: 'pauses',
-    file: 'src/store/replica/call.ts',
-    before: '(isChange ? pausedMs : 0)',
+    file: 'src/store/store.ts',
+    before: 'this.#pauses.pausedMs(nowMs)',
     after: '0',
     breaks: 'a write that waited for a paused store is not started late',
   },

@@ -58,6 +58,7 @@ onOneStore('a write whose caller gave up during a pause of the store is dropped'
 
 for (const [timeoutMs, attempts] of [
   [10_000, 1],
+  [4_000, 2],
   [2_000, 2],
 ] as const)
   onOneStore(

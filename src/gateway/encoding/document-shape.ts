@@ -45,7 +45,7 @@ function endOfString(text: string, start: number): number {
   return text.length
 }
 
-const MSGPACK_RULES: MsgpackRules = { depthMax: DEPTH_MAX, containersMax: CONTAINERS_MAX, requiresUtf8: true }
+const MSGPACK_RULES: MsgpackRules = { depthMax: DEPTH_MAX, containersMax: CONTAINERS_MAX, isStrict: true }
 
 const MSGPACK_FAILURES: Readonly<Record<MsgpackFailure, string>> = {
   malformed: 'the body is not valid MessagePack, or has an extension type',

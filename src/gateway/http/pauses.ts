@@ -3,7 +3,7 @@
  * have waited for a pause is dropped if its connection has closed. Otherwise the pause counts against its timeout.
  *
  * The arrival time within the pause is unknown, so a caller can still be waiting for a write that has expired. It
- * receives OVERLOADED, which the clients retry. A late read is harmless, and is served.
+ * receives OVERLOADED, which the clients retry. A late GET is harmless, and is served.
  */
 import { EventEmitter } from 'node:events'
 import type { IncomingMessage } from 'node:http'
@@ -76,8 +76,9 @@ export function dropLateWrite(exchange: Exchange, { method, path }: RouteDefinit
   const countedMs = exchange.pausedMs - UNCOUNTED_MS
   if (countedMs > 0) {
     exchange.deadlineMs -= countedMs
-    if (exchange.remainingMs === 0)
-      throw rejection('OVERLOADED', "the gateway was paused for longer than the request's timeout", 'Send it again.')
+    // A client repeats a call with the time that it really has, so the call need not make do with less than half.
+    if (exchange.remainingMs <= (exchange.adapter.call === undefined ? 0 : countedMs))
+      throw rejection('OVERLOADED', "a pause of the gateway may have used up the request's timeout", 'Send it again.')
   }
   return isCallerWaiting(exchange)
 }

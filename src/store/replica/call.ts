@@ -122,8 +122,9 @@ export class RemoteCall extends CallState implements Call {
 const CHANGES: ReadonlySet<Request['kind']> = new Set(['write', 'execute', 'operate'])
 
 /**
- * Decodes an incoming request. If it is malformed, or a change whose timeout has passed, responds with an error and
- * returns undefined. The request may have waited for a pause of `pausedMs`; a router that still has time retries it.
+ * Decodes an incoming request, or responds with an error and returns undefined. The request may have waited for a pause
+ * of `pausedMs`. If that leaves a change at most half of its timeout, it is rejected, and a router that is still waiting
+ * repeats it with the time that it really has.
  */
 export function acceptRemoteCall(
   incoming: IncomingRequest,
@@ -139,7 +140,7 @@ export function acceptRemoteCall(
   }
   const isChange = CHANGES.has(request.value.kind)
   const timeoutMs = incoming.timeoutMs - (isChange ? pausedMs : 0)
-  if (isChange && timeoutMs <= 0) return reject(incoming, timeout('the request reached the store too late', 'none'))
+  if (isChange && timeoutMs <= pausedMs) return reject(incoming, timeout('the request reached the store too late', 'none'))
   return new RemoteCall(request.value, incoming, nowMs, timeoutMs, memory)
 }
 

@@ -90,12 +90,13 @@ test("a pause counts for a write that an application's middleware passes on afte
   assert.equal(server.listenerCount('request'), 1)
 })
 
-test('the calls of a client that is still waiting are rejected once, and succeed', async (t) => {
+for (const timeout of [20_000, 40_000])
+test(`a call with a timeout of ${timeout} ms is rejected once after a pause of 30 s, and succeeds`, async (t) => {
   const { h, pause } = await start(t)
   await using db = await connectClient(`http://${h.gateway.address}`)
   await db.put('first', 'x')
   h.observed.length = 0
-  const written = db.put('k', 'x', { timeout: 20_000 })
+  const written = db.put('k', 'x', { timeout })
   pause(30_000)
   await written
   assert.deepEqual(
@@ -120,4 +121,15 @@ test('a write whose deadline passes in the gateway reaches the router without ti
   )
   await h.gateway.fetch(new Request('http://x/kv/k', { method: 'PUT', body, duplex: 'half' } as RequestInit))
   assert.deepEqual(timeouts, [0])
+})
+
+test('a range delete does not continue after a pause that outlasted its timeout', async (t) => {
+  const { h, pause } = await start(t)
+  h.router.deleteRange = async (_start, _end, { shouldContinue }) => {
+    assert.equal(shouldContinue?.(), true)
+    pause(30_000)
+    shouldContinue?.()
+    return { deleted: 2 }
+  }
+  await h.problem('/kv?prefix=a', { method: 'DELETE' }, 504, 'TIMEOUT')
 })

@@ -3,7 +3,7 @@
  * `SettingsPort` provides the schema.
  */
 
-import { formatDurationMs } from '../../../base/index.ts'
+import { FORGOTTEN_SETTING_PREFIX, formatDurationMs } from '../../../base/index.ts'
 import { FlotillaError } from '../../../protocol/index.ts'
 import type { SettingDocument } from '../../documents/index.ts'
 import { decodeDocument, documentTypeOf } from '../../encoding/document.ts'
@@ -171,7 +171,7 @@ export function showConfigHistory(port: SettingsPort | undefined): Handler {
     const safe = (name: string, value: unknown): unknown => (value === null ? null : settings.display(name, value))
     exchange.sendJson(200, {
       changes: changes
-        .filter((each) => !each.settings.some(({ name }) => isTokenSetting(name)))
+        .filter((each) => !each.settings.some(({ name }) => isTokenSetting(name) || name.startsWith(FORGOTTEN_SETTING_PREFIX)))
         .map((each) => ({
           ...each,
           settings: each.settings.map(({ name, before, after }) => ({

@@ -13,7 +13,7 @@ import { itemPieces, jsonItem } from '../../encoding/json-bytes.ts'
 import { jsonText } from '../../encoding/json-text.ts'
 import { inChunks, listPieces, STREAMED_FROM_BYTES } from '../../encoding/pieces.ts'
 import { boundField } from '../../encoding/values.ts'
-import { invalidArgument } from '../../failures.ts'
+import { invalidArgument, rejection } from '../../failures.ts'
 import { type Deleter, deleterOf } from '../../http/caller.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { sendChunks, writeChunks } from '../../http/large-response.ts'
@@ -202,6 +202,8 @@ function pacingOf(exchange: Exchange): (() => boolean) | undefined {
   const stepMs = exchange.remainingMs
   const untilMs = clock.nowMs() + Math.min(PARTIAL_MS_MAX, stepMs / 10)
   return () => {
+    // After a pause of this process, the caller may have given up and written the next keys again.
+    if (exchange.remainingMs === 0) throw rejection('TIMEOUT', 'a step did not complete before its deadline')
     exchange.deadlineMs = clock.nowMs() + stepMs
     return !isPartial || clock.nowMs() < untilMs
   }
