@@ -1,6 +1,6 @@
 /** A command that waits in an instance's queue, or belongs to the group that is being evaluated. */
 
-import { contentHash, utf8Encode } from '../base/index.ts'
+import { contentHash, LIMITS, utf8Encode } from '../base/index.ts'
 import {
   type CommandOutcome,
   type ErrorValue,
@@ -14,7 +14,7 @@ import { type MachineHost, toPlainError, type Verdict } from './machine-host.ts'
 /** The approximate memory of a queued command, without its text. */
 const OVERHEAD_BYTES = 1024
 /** A command commits even shortly after its deadline, so that the retry of a slow one finds its receipt. */
-export const LATE_COMMIT_MS = 1_000
+const LATE_COMMIT_MS = 1_000
 
 /** The part of a store's call that the executor needs. */
 export interface Caller {
@@ -73,6 +73,12 @@ export class Command {
     this.#caller = undefined
     caller?.respond(reply)
   }
+}
+
+/** A commit is tried until the last of its commands' deadlines. */
+export function commitTimeoutMs(commands: readonly Command[], nowMs: number): number {
+  const leftMs = Math.max(LATE_COMMIT_MS, ...commands.map(({ deadlineMs }) => deadlineMs - nowMs))
+  return Math.min(LIMITS.requestTimeoutMsMax, leftMs)
 }
 
 /**

@@ -4,12 +4,12 @@
  * command's uncommitted write.
  */
 import type { Key } from '../../shard-map/index.ts'
-import { type Clock, LIMITS, type MemoryPool, present, type Random } from '../base/index.ts'
+import { type Clock, type MemoryPool, present, type Random } from '../base/index.ts'
 import type { Client } from '../client/index.ts'
 import type { KvReceipt, ReceiptConflict } from '../machine/index.ts'
 import { type CommandOutcome, decodeOutcome, encodeOutcome, FlotillaError } from '../protocol/index.ts'
 import type { StoreRouter } from '../router/index.ts'
-import { type Command, failLate, LATE_COMMIT_MS } from './command.ts'
+import { type Command, commitTimeoutMs, failLate } from './command.ts'
 import { GroupMemory, type MemoryEstimate, outOfMemory } from './group-memory.ts'
 import { asFlotillaError, type Evaluation, type Verdict } from './machine-host.ts'
 import type { MachineStats } from './machine-stats.ts'
@@ -86,10 +86,7 @@ export class Group {
   }
 
   get #timeoutMs(): number {
-    return Math.min(
-      LIMITS.requestTimeoutMsMax,
-      Math.max(LATE_COMMIT_MS, this.#deadlineMs - this.#context.clock.nowMs()),
-    )
+    return commitTimeoutMs(this.#candidates, this.#context.clock.nowMs())
   }
 
   #addDuplicate(command: Command): boolean {

@@ -122,7 +122,8 @@ function scan(bytes: Uint8Array, rules: MsgpackRules, marked: number[]): Msgpack
     }
     if (head < 0xc0 || head >= 0xd9) {
       if (rules.isStrict && !isUtf8(bytes, at, at + length)) return 'invalid-text'
-      if (length >= 3 && bytes[at] === 0xef && bytes[at + 1] === 0xbb && bytes[at + 2] === 0xbf) marked.push(headAt, at, length)
+      if (length >= 3 && bytes[at] === 0xef && bytes[at + 1] === 0xbb && bytes[at + 2] === 0xbf)
+        marked.push(headAt, at, length)
     }
     at += length
   }

@@ -25,7 +25,9 @@ const { document } = fc.letrec((tie) => ({
     fc.array(tie('document')),
     fc
       .array(fc.tuple(text, tie('document')))
-      .map((entries) => Object.fromEntries(entries.filter(([key]) => !['__proto__', 'constructor', 'prototype'].includes(key)))),
+      .map((entries) =>
+        Object.fromEntries(entries.filter(([key]) => !['__proto__', 'constructor', 'prototype'].includes(key))),
+      ),
   ),
 }))
 

@@ -8,7 +8,7 @@ import type { ReceiptConflict } from '../../machine/index.ts'
 import { hasValue, type Operation } from '../../protocol/coordination/index.ts'
 import { type CommandOutcome, decodeOutcome, encodeOutcome } from '../../protocol/index.ts'
 import type { StoreRouter } from '../../router/index.ts'
-import type { Command } from '../command.ts'
+import { type Command, commitTimeoutMs } from '../command.ts'
 import { type ExecutorContext, KEY_REUSED } from '../group.ts'
 import type { Draft } from './draft.ts'
 import type { Completion, Evaluation } from './resource.ts'
@@ -116,7 +116,9 @@ export class Round {
     const grows =
       this.applied.some(({ operation }) => addsData(operation)) || this.served.some(({ open }) => addsData(open.poll))
     const isControl = this.applied.some(({ operation }) => CONTROL_OPERATIONS.includes(operation.name))
-    const options = { timeoutMs: ROUND_TIMEOUT_MS, revisions: true, usesReserve: !grows, isControl }
+    const commands = [...this.applied, ...this.served.map(({ open }) => open)].map(({ command }) => command)
+    const leftMs = commands.length === 0 ? ROUND_TIMEOUT_MS : commitTimeoutMs(commands, this.#context.clock.nowMs())
+    const options = { timeoutMs: Math.min(ROUND_TIMEOUT_MS, leftMs), revisions: true, usesReserve: !grows, isControl }
     const items = keyed.map(({ command, outcome }) => ({
       ...present(command.request.once, 'the idempotency key of a command'),
       outcome: encodeOutcome(outcome),

@@ -140,7 +140,8 @@ export function acceptRemoteCall(
   }
   const isChange = CHANGES.has(request.value.kind)
   const timeoutMs = incoming.timeoutMs - (isChange ? pausedMs : 0)
-  if (isChange && timeoutMs <= pausedMs) return reject(incoming, timeout('the request reached the store too late', 'none'))
+  if (isChange && timeoutMs <= pausedMs)
+    return reject(incoming, timeout('the request reached the store too late', 'none'))
   return new RemoteCall(request.value, incoming, nowMs, timeoutMs, memory)
 }
 

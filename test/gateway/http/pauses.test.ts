@@ -91,19 +91,19 @@ test("a pause counts for a write that an application's middleware passes on afte
 })
 
 for (const timeout of [20_000, 40_000])
-test(`a call with a timeout of ${timeout} ms is rejected once after a pause of 30 s, and succeeds`, async (t) => {
-  const { h, pause } = await start(t)
-  await using db = await connectClient(`http://${h.gateway.address}`)
-  await db.put('first', 'x')
-  h.observed.length = 0
-  const written = db.put('k', 'x', { timeout })
-  pause(30_000)
-  await written
-  assert.deepEqual(
-    h.observed.map((line) => / 429\b/.test(line)),
-    [true, false],
-  )
-})
+  test(`a call with a timeout of ${timeout} ms is rejected once after a pause of 30 s, and succeeds`, async (t) => {
+    const { h, pause } = await start(t)
+    await using db = await connectClient(`http://${h.gateway.address}`)
+    await db.put('first', 'x')
+    h.observed.length = 0
+    const written = db.put('k', 'x', { timeout })
+    pause(30_000)
+    await written
+    assert.deepEqual(
+      h.observed.map((line) => / 429\b/.test(line)),
+      [true, false],
+    )
+  })
 
 test('a write whose deadline passes in the gateway reaches the router without time', async (t) => {
   const { h, pause } = await start(t, { allowAnonymous: true })

@@ -171,7 +171,10 @@ export function showConfigHistory(port: SettingsPort | undefined): Handler {
     const safe = (name: string, value: unknown): unknown => (value === null ? null : settings.display(name, value))
     exchange.sendJson(200, {
       changes: changes
-        .filter((each) => !each.settings.some(({ name }) => isTokenSetting(name) || name.startsWith(FORGOTTEN_SETTING_PREFIX)))
+        .filter(
+          (each) =>
+            !each.settings.some(({ name }) => isTokenSetting(name) || name.startsWith(FORGOTTEN_SETTING_PREFIX)),
+        )
         .map((each) => ({
           ...each,
           settings: each.settings.map(({ name, before, after }) => ({
