@@ -30,8 +30,7 @@ export async function* listQueues(client: Client, options: ListQueuesOptions): A
     for (const { queue, keyEncoding, paused } of queues) {
       const name = bytesOf(queue, keyEncoding)
       // A namespace that ends with a slash can also be the prefix of a queue outside it.
-      if (name.length >= namespace.length)
-        yield { name: utf8DecodeLossy(name.subarray(namespace.length)), paused }
+      if (name.length >= namespace.length) yield { name: utf8DecodeLossy(name.subarray(namespace.length)), paused }
     }
 }
 
