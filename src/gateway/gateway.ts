@@ -111,7 +111,7 @@ class RunningGateway implements Gateway {
       isOutnumbered: options.isOutnumbered ?? (() => false),
       clusterIdentity: options.clusterIdentity ?? (() => ''),
       clock: options.clock,
-      pauses: this.#pauses,
+      pauses: this.#pauses.meter,
       random: options.random,
       logger: options.logger,
       events: options.events ?? silentEvents,
@@ -146,7 +146,7 @@ class RunningGateway implements Gateway {
     const direct: HotRoutes = new HotRoutes(routes, middleware)
     const hot = options.fastPath === false ? undefined : direct
     this.#listener = options.listen && new Listener({ services, set, app: this.#app, hot, tls: options.tls })
-    if (this.#listener !== undefined) this.#pauses.addOwnServer(this.#listener.server)
+    if (this.#listener !== undefined) this.#pauses.observe(this.#listener.server)
   }
 
   get address(): string {
@@ -187,7 +187,7 @@ class RunningGateway implements Gateway {
   }
 
   measurePauses(): void {
-    this.#pauses.start()
+    this.#pauses.meter.start()
   }
 
   setLimits(limits: Partial<GatewayLimits>): void {

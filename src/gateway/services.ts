@@ -19,7 +19,7 @@ export interface Services {
   readonly clusterIdentity: () => string
   readonly isOutnumbered: () => boolean
   readonly clock: Clock
-  readonly pauses: Pick<PauseMeter, 'pausedMs'>
+  readonly pauses: PauseMeter
   readonly random: Random
   readonly logger: Logger
   readonly events: EventSink

@@ -30,8 +30,8 @@ export const PAUSE_MUTANTS: readonly Mutant[] = [
     id: 'ignore the accept backlog after a pause',
     area: 'pauses',
     file: 'src/gateway/http/pauses.ts',
-    before: '    quietTurns = 0\n  }',
-    after: '  }',
+    before: 'this.#accepted++',
+    after: '',
     breaks: 'a write on a new connection is not started late',
   },
   {

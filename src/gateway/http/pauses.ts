@@ -23,51 +23,53 @@ const READ_TURNS = 3
 /** Node accepts one connection per turn, and its backlog holds 511. */
 const BACKLOG_TURNS_MAX = 512 + READ_TURNS
 
-export class GatewayPauses extends PauseMeter {
+export class GatewayPauses {
   readonly #clock: Clock
+  readonly meter: PauseMeter
   /** The gateway's own server, and those of the application in which it is mounted. */
-  readonly #servers: Set<EventEmitter>
+  readonly #servers = new Set<EventEmitter>()
+  #accepted = 0
   /** The requests that an application's server has read after a pause. Its middleware may outlast the backlog. */
   readonly #waited = new WeakMap<object, number>()
 
   constructor(clock: Clock) {
-    const servers = new Set<EventEmitter>()
-    super(clock, () => readBacklog(clock, [...servers]))
     this.#clock = clock
-    this.#servers = servers
+    this.meter = new PauseMeter(clock, () => this.#readBacklog())
   }
 
-  addOwnServer(server: EventEmitter): void {
-    this.#servers.add(server)
+  observe(server: EventEmitter): void {
+    this.#servers.add(server.on('connection', this.#onConnection))
   }
 
   /** Returns the pause for which a mounted request had waited when Node read it. Its server is observed from now on. */
   pausedMsOf(incoming: IncomingMessage | undefined): number {
     const { server } = Object(incoming?.socket)
     if (server instanceof EventEmitter && !this.#servers.has(server))
-      this.#servers.add(server.prependListener('request', this.#onRequest))
+      this.observe(server.prependListener('request', this.#onRequest))
     return (incoming && this.#waited.get(incoming)) ?? 0
   }
 
-  override stop(): void {
-    super.stop()
-    for (const server of this.#servers) server.off('request', this.#onRequest)
+  stop(): void {
+    this.meter.stop()
+    for (const server of this.#servers) server.off('connection', this.#onConnection).off('request', this.#onRequest)
+  }
+
+  readonly #onConnection = (): void => {
+    this.#accepted++
   }
 
   readonly #onRequest = (incoming: IncomingMessage): void => {
-    const pausedMs = this.pausedMs(this.#clock.nowMs())
+    const pausedMs = this.meter.pausedMs(this.#clock.nowMs())
     if (pausedMs > 0) this.#waited.set(incoming, pausedMs)
   }
-}
 
-async function readBacklog(clock: Clock, servers: readonly EventEmitter[]): Promise<void> {
-  let quietTurns = 0
-  const onConnection = (): void => {
-    quietTurns = 0
+  async #readBacklog(): Promise<void> {
+    for (let turn = 0, quietTurns = 0; turn < BACKLOG_TURNS_MAX && quietTurns < READ_TURNS; turn++) {
+      const before = this.#accepted
+      await nextTurn(this.#clock)
+      quietTurns = this.#accepted === before ? quietTurns + 1 : 0
+    }
   }
-  for (const server of servers) server.on('connection', onConnection)
-  for (let turn = 0; turn < BACKLOG_TURNS_MAX && quietTurns++ < READ_TURNS; turn++) await nextTurn(clock)
-  for (const server of servers) server.off('connection', onConnection)
 }
 
 /** A middleware step. The calls of a list are checked individually. */
