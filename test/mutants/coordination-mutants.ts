@@ -304,8 +304,8 @@ export const COORDINATION_MUTANTS: readonly Mutant[] = [
     id: 'queue: deliver a value that cannot be repeated',
     area: 'coordination',
     file: 'src/recipes/queue/defaults.ts',
-    before: 'if (isEqual(value, (await restore(job)).value)) return',
-    after: 'if (job) return',
+    before: 'if (!(await isRepeatable())) throw',
+    after: 'if (!job) throw',
     breaks: 'every attempt sees the same job',
   },
   {

@@ -2,17 +2,19 @@
  * Makes every attempt of a typed job see the same defaults, although a schema generates them anew in each validation.
  *
  * 1. A worker adds the job's kept defaults to its JSON, except those that its schema rejects, and validates that.
- * 2. If validating the JSON of the output gives an equal output, the worker stores what the schema has added or changed,
- *    before it runs the handler. The job's text does not change, so a newer schema still receives the fields that this
- *    one removes.
- * 3. Otherwise it stores nothing, and the job is invalid if a second validation gives another output.
+ * 2. Unless the schema has only removed fields, the worker waits for the next millisecond, so that a generated time differs.
+ * 3. It validates the job again, without the fields that the schema has removed and with those that it has added, if any.
+ *    If that gives an equal output, it stores the added fields before it runs the handler. The job's text does not change,
+ *    so a newer schema still receives the fields that this one removes or converts.
+ * 4. Otherwise it tries the same with the changed fields too, because the schema may have generated those.
+ * 5. If that fails as well, it stores nothing, and the job is invalid if a second validation gives another output.
  *
  * Invariant: defaults are stored only after step 1 has reproduced the output with them.
  *
  * Filling in the defaults at the push instead would miss the jobs of other producers, give all jobs of a schedule the same
  * ones, and make a repeated push differ from the first.
  */
-import { isDate, LIMITS } from '../../base/index.ts'
+import { type Clock, isDate, LIMITS, sleep } from '../../base/index.ts'
 import type { Schema } from '../../client/index.ts'
 import { escapedBytes } from '../../protocol/coordination/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
@@ -32,6 +34,8 @@ import {
 const GROUPS_MAX = 128
 /** A deeper part of a job is compared and stored as a whole. */
 const DEPTH_MAX = 64
+/** A timer can fire before the wall clock's next millisecond, and a test may have stopped that clock. */
+const SLEEPS_MAX = 3
 
 export interface TypedJob<Value> {
   readonly schema: Schema<Value, unknown>
@@ -40,6 +44,11 @@ export interface TypedJob<Value> {
   parse(): unknown
   /** Validates the JSON alone, and throws if that is invalid. */
   decode(): Value | Promise<Value>
+}
+
+interface Timers {
+  readonly clock: Pick<Clock, 'wallMs'>
+  readonly awaited: Pick<Clock, 'after'>
 }
 
 interface Restored<Value> {
@@ -72,30 +81,59 @@ export async function restore<Value>(job: TypedJob<Value>, groups = job.kept.inp
 }
 
 /** Returns the value for a handler, after passing any new defaults to `keep`. Throws if no later attempt could repeat it. */
-export async function stabilize<Value>(job: TypedJob<Value>, keep: (text: string) => Promise<void>): Promise<Value> {
+export async function stabilize<Value>(
+  job: TypedJob<Value>,
+  keep: (text: string) => Promise<void>,
+  { clock, awaited }: Timers,
+): Promise<Value> {
   const { value, inputs } = await restore(job)
+  const validatedMs = clock.wallMs()
   const input = () => withInputs(job.parse(), inputs)
   if (isWithin(value, input())) return value
+  for (let i = 0; i < SLEEPS_MAX && clock.wallMs() === validatedMs; i++) await sleep(awaited, 1)
+  let repeated: Restored<Value> | undefined
+  const isRepeatable = async (): Promise<boolean> => {
+    repeated ??= await restore(job)
+    return isEqual(value, repeated.value)
+  }
   // A schema takes a date either as such or as text.
-  for (const datesAsText of [false, true]) {
+  for (const [replacesFields, datesAsText] of [
+    [false, false],
+    [false, true],
+    [true, false],
+    [true, true],
+  ] as const) {
     const json = input()
-    const changes = orNone(() => changesOf(json, value))
+    const changes = orNone(() => changesOf(json, value)).filter(({ given }) => replacesFields || given === undefined)
     const added = orNone(() => groupsOf(changes, datesAsText, job.kept))
-    if (added.length === 0) break
+    if (added.length === 0) {
+      if (await isRepeatable()) return value
+      continue
+    }
     if (!isEqual(value, (await validate(job, withInputs(json, added)))?.value)) continue
     const groups = [...added, ...job.kept.inputs]
     const later = await restore(job, groups)
     if (!isEqual(value, later.value) || !added.every((group) => later.inputs.includes(group))) continue
-    await keep(JSON.stringify({ ...job.kept, inputs: groups }))
-    return later.value
+    try {
+      await keep(JSON.stringify({ ...job.kept, inputs: groups }))
+      return later.value
+    } catch (error) {
+      // A store of 0.8.0 accepts only 32,768 characters.
+      if (error instanceof FlotillaError && error.code === 'INVALID_ARGUMENT') break
+      throw error
+    }
   }
-  if (isEqual(value, (await restore(job)).value)) return value
-  throw new FlotillaError({
+  if (!(await isRepeatable())) throw unrepeatable()
+  return value
+}
+
+function unrepeatable(): FlotillaError {
+  return new FlotillaError({
     code: 'INVALID_VALUE',
     message:
-      'the schema gives it another value in each validation, and that value cannot be stored; generate such fields ' +
-      'before the push, or move renaming, conversions and filters from the schema to the handler and generate at most ' +
-      `${LIMITS.jobDefaultsBytesMax} bytes, including the fields' paths`,
+      'the schema gives it another value in each validation, and that value cannot be stored; generate a time or an id ' +
+      'with a default, such as .default(() => new Date()), or in the handler, and not in a transform; move renaming and ' +
+      `filters to the handler; and generate at most ${LIMITS.jobDefaultsBytesMax} bytes, including the fields' paths`,
     outcome: 'none',
     retryable: false,
   })

@@ -10,6 +10,7 @@ import { FlotillaError } from '../../protocol/error-api/index.ts'
 import { restore, stabilize } from './defaults.ts'
 import { defaultsOf, isThrottled } from './item.ts'
 import { parseKept } from './kept-defaults.ts'
+import type { QueueLink } from './queue-link.ts'
 import type { RetryPolicy } from './retry-policy.ts'
 import type {
   DeadLetter,
@@ -38,7 +39,7 @@ type ByteQueue = Omit<JsonQueue<Item['value'], string>, 'work' | 'deadLetters' |
 
 export function jsonQueue<Value, Input>(
   queue: ByteQueue,
-  name: string,
+  link: QueueLink,
   policy: RetryPolicy,
   schema: Schema<Value, Input> | undefined,
 ): JsonQueue<Value, Input> {
@@ -52,7 +53,7 @@ export function jsonQueue<Value, Input>(
     const { kept, keep } = defaultsOf(job) ?? {}
     const parse = () => unvalidated.decode(bytes, id)
     const typed = { schema, kept: parseKept(kept), parse, decode: () => codec.decode(bytes, id) }
-    return keep === undefined ? (await restore(typed)).value : await stabilize(typed, keep)
+    return keep === undefined ? (await restore(typed)).value : await stabilize(typed, keep, link.scope.world)
   }
 
   const decode = async (job: Stored): Promise<Decoded<Value>> => {
@@ -60,7 +61,7 @@ export function jsonQueue<Value, Input>(
     try {
       return { bytes, value: await stableValue(job), error: undefined }
     } catch (error) {
-      return { bytes, value: undefined, error: decodingError(error, name, id) }
+      return { bytes, value: undefined, error: decodingError(error, link.name, id) }
     }
   }
 

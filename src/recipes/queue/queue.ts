@@ -256,7 +256,7 @@ export class Queue {
    * await mails.push({ to: 'Ada' })
    */
   json<Value = unknown, Input = Value>(schema?: Schema<Value, Input>): JsonQueue<Value, Input> {
-    return jsonQueue(this, this.#link.name, this.#policy, schema)
+    return jsonQueue(this, this.#link, this.#policy, schema)
   }
 
   async #timeMs(request: RequestOptions): Promise<number> {

@@ -7,8 +7,12 @@ import { test } from 'node:test'
 import { z } from 'zod'
 import { LIMITS } from '../../../src/base/index.ts'
 import type { Client } from '../../../src/client/index.ts'
+import { FlotillaError } from '../../../src/protocol/error-api/index.ts'
 import { type JsonQueue, Queue } from '../../../src/recipes/index.ts'
+import { stabilize } from '../../../src/recipes/queue/defaults.ts'
 import { defaultsOf } from '../../../src/recipes/queue/item.ts'
+import { parseKept } from '../../../src/recipes/queue/kept-defaults.ts'
+import { systemClock } from '../../../src/system/adapters.ts'
 import { TestCluster } from '../../support/cluster/test-cluster.ts'
 import { ROOT } from '../../support/places.ts'
 import { countRequests } from '../count-requests.ts'
@@ -87,6 +91,7 @@ for (const [name, [schema, job]] of Object.entries({
     z.object({ path: z.string().default(() => randomUUID() + '/'.repeat(200_000)) }),
     {},
   ],
+  'a time that a transform adds': [z.object({}).transform(() => ({ at: new Date(systemClock.wallMs()) })), {}],
   'a cycle': [z.object({ key }).transform(withCycle), {}],
   'a flag for a missing id': [
     z.object({ id: z.string().optional() }).transform(({ id }) => ({ id: id ?? randomUUID(), isNew: !id })),
@@ -180,6 +185,54 @@ withJob('a later schema receives the stored constants, and adds its own fields o
   const [first, second] = [await attempt(raw, before), await attempt(raw, after)]
   assert.partialDeepStrictEqual(second, first)
   assert.deepEqual([await attempt(raw, before), await attempt(raw, after)], [first, second])
+})
+
+for (const [name, lossy, given] of [
+  ['a fallback', z.enum(['mail', 'sms']).catch('mail'), 'push'],
+  ['rounding', z.number().transform(Math.round), 19.99],
+  ['lower case', z.string().toLowerCase(), '/A/b.TXT'],
+  ['a filter', z.array(z.string()).transform((all) => all.filter(Boolean)), ['', 'a']],
+  ['splitting', z.string().transform((text) => text.split(',')), 'a,b'],
+  ['a day', z.iso.date().transform((text) => new Date(text)), '2027-01-01'],
+] as [string, z.ZodType, unknown][])
+  withJob(`a corrected schema receives the pushed field, and the stored key: ${name}`, { given }, async (raw) => {
+    await attempt(raw, z.object({ given: lossy }))
+    assert.equal(await keptFor(raw), undefined)
+    const first = await attempt(raw, z.object({ given: lossy, key }))
+    assert.deepEqual(await attempt(raw, z.object({ given: z.unknown(), key })), { given, key: first.key })
+  })
+
+/** Validates a job under a wall clock that stands still, and counts the waits. */
+async function stabilized(schema: z.ZodType, job: unknown, keep = async () => {}) {
+  let sleeps = 0
+  const after = (_: number, run: () => void) => {
+    sleeps++
+    queueMicrotask(run)
+    return { cancel() {} }
+  }
+  const typed = {
+    schema,
+    kept: parseKept(undefined),
+    parse: () => structuredClone(job),
+    decode: () => schema.parse(job),
+  }
+  const value = await stabilize(typed, keep, { clock: { wallMs: () => 0 }, awaited: { after } })
+  return { value, sleeps }
+}
+
+test('the wait for the next millisecond ends under a stopped clock, and removed fields need none', async () => {
+  const schema = z.object({ n: z.number().default(1) })
+  assert.deepEqual(await stabilized(schema, {}), { value: { n: 1 }, sleeps: 3 })
+  assert.deepEqual(await stabilized(schema, { n: 2, unknown: 1 }), { value: { n: 2 }, sleeps: 0 })
+})
+
+test('defaults that the store rejects must be the same in two validations', async () => {
+  const failing = (code: 'INVALID_ARGUMENT' | 'UNAVAILABLE') => () =>
+    Promise.reject(new FlotillaError({ code, message: 'rejected', outcome: 'none', retryable: false }))
+  const constant = z.object({ currency: z.string().default('EUR') })
+  assert.deepEqual((await stabilized(constant, {}, failing('INVALID_ARGUMENT'))).value, { currency: 'EUR' })
+  await assert.rejects(stabilized(z.object({ key }), {}, failing('INVALID_ARGUMENT')), INVALID)
+  await assert.rejects(stabilized(constant, {}, failing('UNAVAILABLE')), { code: 'UNAVAILABLE' })
 })
 
 withJob('a schema that rejects one default keeps the others', { rows: [{}, {}] }, async (raw) => {
