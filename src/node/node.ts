@@ -422,16 +422,20 @@ async function startReplicas(
   identity: Identity,
   placement: PlacementService,
 ): Promise<void> {
-  const { closers } = resources
-  const found = await mayBootstrap(resources, store, identity)
+  const { closers, options, fail } = resources
+  const decision = decideWhetherToBootstrap(resources, store, identity)
+  const isFounder = await Promise.race([decision, sleep(options.clock, BOOTSTRAP_WAIT_MS)])
   // Another instance may have superseded this one during the wait.
   if (closers.isClosing || store.state !== 'starting') return
-  await store.start(placement, found, identity.guard?.setBack)
+  await store.start(placement, isFounder === true, identity.guard?.setBack)
+  // No majority had responded. The store runs meanwhile, so that probes can report why it is not ready. It would ignore
+  // a decision that it received while starting.
+  if (isFounder === undefined) decision.then((isLateFounder) => (isLateFounder ? store.found() : undefined)).catch(fail)
 }
 
-/** Returns whether this store may bootstrap the cluster. Rejects if its id is registered with other data. */
-async function mayBootstrap(
-  { options, storage, transport, fail }: Resources,
+/** Resolves with whether this store may bootstrap the cluster. Rejects if its id is registered with other data. */
+async function decideWhetherToBootstrap(
+  { options, storage, transport }: Resources,
   store: Store,
   { membership, releases }: Identity,
 ): Promise<boolean> {
@@ -440,16 +444,9 @@ async function mayBootstrap(
   const initialMembers = store.options.placementShard.replicas.map((replica) => replica.store)
   if (options.join || !initialMembers.includes(id) || membership.self.stage !== 'empty') return false
   const broker = releases && brokerChecks(membership, releases, transport, options)
-  const decision = decideBootstrap({ clock, transport, id, incarnation, initialMembers, broker })
-  const verdict = await Promise.race([decision, sleep(clock, BOOTSTRAP_WAIT_MS)])
-  if (verdict?.kind === 'refuse') throw new IdentityError('STORE_MISMATCH', verdict.reason)
-  // No majority has responded yet. Keep waiting in the background, so that probes can report why it is not ready.
-  if (verdict === undefined)
-    decision.then((late) => {
-      if (late.kind === 'refuse') fail(new IdentityError('STORE_MISMATCH', late.reason))
-      else if (late.kind === 'found') store.found().catch(fail)
-    }, fail)
-  return verdict?.kind === 'found'
+  const verdict = await decideBootstrap({ clock, transport, id, incarnation, initialMembers, broker })
+  if (verdict.kind === 'refuse') throw new IdentityError('STORE_MISMATCH', verdict.reason)
+  return verdict.kind === 'found'
 }
 
 function createLocalRouter({ options, transport }: Resources, store: Store): StoreRouter & RouterWithFeatures {

@@ -60,7 +60,7 @@ export class Site {
     return this.#failures.splice(0).map((error) => ('code' in error ? error.code : error))
   }
 
-  async start(id: string, stores: readonly string[] | 'join', disk = this.#newDisk()): Promise<Started> {
+  async start(id: string, stores: readonly string[] | 'join', disk = this.newDisk()): Promise<Started> {
     const join = stores === 'join'
     const node = await composeNode(
       {
@@ -105,7 +105,7 @@ export class Site {
     return new RouterClient(following, close, undefined, newClientWorld())
   }
 
-  #newDisk(): NodeStorage {
+  newDisk(): NodeStorage {
     const random = this.#random
     const files = new MemoryFiles({ random, clock })
     return {

@@ -25,6 +25,17 @@ test('the initial members agree on one identity, and the next bootstrap has anot
     assert.equal(identitiesOf(...first, ...(await site.startAll(THREE))).length, 2)
   }))
 
+test('a member that finds its majority while it marks its directory still bootstraps', () =>
+  Site.run(async (site) => {
+    const disk = site.newDisk()
+    const raiseFormat = disk.formatMark.raiseFormat.bind(disk.formatMark)
+    disk.formatMark.raiseFormat = (format) => sleep(5_000).then(() => raiseFormat(format))
+    const s1 = site.start('s1', THREE, disk)
+    await sleep(3_000)
+    const s2 = await site.start('s2', THREE)
+    await ready(await s1, s2)
+  }))
+
 test('empty initial members join a cluster that runs on other stores', async () => {
   for (const founders of [['s1'], THREE])
     await Site.run(async (site) => {
