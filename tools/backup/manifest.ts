@@ -6,7 +6,7 @@
 import { shellWord } from '../cli/index.ts'
 import type { FileFormat } from '../transfer/bulk/read-chunks.ts'
 import { isClientKey, keyFromBase64 } from '../transfer/keys.ts'
-import { CorruptBackup, readMetadata, writeMetadata } from './metadata-file.ts'
+import { CorruptBackup, parseMetadata, writeMetadata } from './metadata-file.ts'
 import type { Storage } from './storage/storage.ts'
 
 /** The newest format. A backup has the lowest format that describes it. */
@@ -83,12 +83,12 @@ export async function writeManifest(folder: Storage, manifest: Manifest): Promis
 
 /** Rejects with CliError if the manifest is missing, corrupt or in a newer format. */
 export async function readManifest(folder: Storage): Promise<Manifest> {
-  const manifest = await readMetadata<Manifest>(folder, MANIFEST, { kind: KIND, format: FORMAT })
-  if (manifest !== undefined) return manifest
   const file = folder.at(MANIFEST).location
-  const names = await folder.list()
-  if (!names.includes(MANIFEST)) throw new CorruptBackup(`${file} is missing`)
-  const next = folder.isLocal ? commandsWithoutManifest(folder.location, names) : []
+  const bytes = await folder.read(MANIFEST)
+  if (bytes === undefined) throw new CorruptBackup(`${file} is missing`)
+  const manifest = parseMetadata<Manifest>(bytes, file, { kind: KIND, format: FORMAT })
+  if (manifest !== undefined) return manifest
+  const next = folder.isLocal ? commandsWithoutManifest(folder.location, await folder.list()) : []
   throw new CorruptBackup(`${file} is corrupt, but the data files next to it can still be imported`, next)
 }
 

@@ -23,11 +23,16 @@ export function writeMetadata(folder: Storage, name: string, type: FileType, fie
 
 /** Returns undefined if the file is missing or corrupt. Rejects with CliError if its format is newer than `type`. */
 export async function readMetadata<Fields>(folder: Storage, name: string, type: FileType): Promise<Fields | undefined> {
-  const { checksum, ...document } = (await readJson<Record<string, unknown>>(folder, name)) ?? {}
+  return parseMetadata(await folder.read(name), folder.at(name).location, type)
+}
+
+/** Like `readMetadata`, for a file that has been read from `location`. */
+export function parseMetadata<Fields>(bytes: Buffer | undefined, location: string, type: FileType): Fields | undefined {
+  const { checksum, ...document } = parseJson<Record<string, unknown>>(bytes) ?? {}
   const { kind, format } = document
   if (kind !== type.kind || !isCount(format)) return undefined
   if (format > type.format) {
-    const message = `${folder.at(name).location} has format ${format}, and this release reads formats up to ${type.format}`
+    const message = `${location} has format ${format}, and this release reads formats up to ${type.format}`
     throw new CliError(EXIT.failed, 'INVALID_ARGUMENT', message, [], 'use the release that wrote it, or a newer one')
   }
   return checksum === checksumOf(document) ? (document as Fields) : undefined

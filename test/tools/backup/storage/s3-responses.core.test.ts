@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { hash } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import { test } from 'node:test'
+import { MANIFEST, readManifest } from '../../../../tools/backup/manifest.ts'
 import { EXIT } from '../../../../tools/cli/index.ts'
 import { startFlotilla } from '../../../support/cli/databases.ts'
 import { clock, run } from '../../../support/cli/run.ts'
@@ -93,6 +94,16 @@ test('a refused listing of uploads is not retried', async (t) => {
     await storage.removeAll()
     assert.deepEqual([listings, s3.objects.size], [1, 0])
   }
+})
+
+test('a listed manifest that the server does not find is missing, not corrupt', async (t) => {
+  const s3 = await startMockS3(t)
+  const storage = await s3.open()
+  await storage.write(MANIFEST, '{}')
+  await assert.rejects(readManifest(storage), /is corrupt/)
+  const missing = { status: 404, body: '<Error><Code>NoSuchKey</Code></Error>' }
+  s3.proxy = ({ url }) => (url?.includes(MANIFEST) ? missing : undefined)
+  await assert.rejects(readManifest(storage), /is missing/)
 })
 
 test('a directory bucket is used through a session', async (t) => {
