@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { silentLogger } from '../../../src/base/index.ts'
-import { timeAfter } from '../../../src/executor/coordination/queue/cron.ts'
+import { scheduleProblem, timeAfter } from '../../../src/executor/coordination/queue/cron.ts'
 import { padded } from '../../../src/protocol/coordination/index.ts'
 import { type Item, Queue } from '../../../src/recipes/index.ts'
 import { CrashableClock } from '../../support/clocks/crashable-clock.ts'
@@ -359,6 +359,11 @@ test('an invalid schedule is refused, and stores nothing', () =>
       )
     assert.equal(await db.count(), 0)
   }))
+
+test('the expressions of EventBridge are all refused for the same reason', () => {
+  const crons = ['0 12 * * ? *', '0 12 ? * MON-FRI *', '0/15 * * * ? *', '0 12 1 * ? 2027', 'cron(0 12 * * ? *)']
+  for (const cron of crons) assert.match(scheduleProblem({ cron }, Date.now()) ?? '', /there is no year/, cron)
+})
 
 test('a fixed time runs once on each day on which the clocks change, and an interval follows the clock', () => {
   const runs = (cron: string, timeZone: string, from: string, count: number): string[] => {

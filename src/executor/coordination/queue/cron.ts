@@ -20,13 +20,12 @@ export interface Times {
 
 /** Returns why a new schedule is not acceptable, if it is not. */
 export function scheduleProblem(times: Times, wallMs: number): string | undefined {
-  const next = timeAfter(times, wallMs)
-  if (typeof next === 'string') return next
   // croner reads `?` as `*` in any field, so it would accept the six fields of EventBridge, which end with the year.
   const fields = times.cron.trim().split(/\s+/)
-  return [...fields.slice(0, -3), ...fields.slice(-2, -1)].some((field) => field.includes('?'))
-    ? 'cron must have "?" only as the day of the month or week; the first of six fields is the second, and there is no year'
-    : undefined
+  if ([...fields.slice(0, -3), ...fields.slice(-2, -1)].some((field) => field.includes('?')))
+    return 'cron must have "?" only as the day of the month or week; the first of six fields is the second, and there is no year'
+  const next = timeAfter(times, wallMs)
+  return typeof next === 'string' ? next : undefined
 }
 
 /** Returns the next time, or why this runtime finds none. */
