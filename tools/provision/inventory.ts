@@ -10,7 +10,7 @@
  * | `adminTokenHash` | As in `gateway.tokens` |
  * | `lastStore` | The number in the last store id. Ids are never reused |
  * | `members` | A list of `store` and `host` |
- * | `names` | Optional. The further names in every host's certificate. Release 0.7.0 preserves but ignores them |
+ * | `names` | Optional. The further names in every host's certificate |
  */
 import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
