@@ -148,6 +148,13 @@ export class ReservationList {
     )
   }
 
+  /** Ends the turns of the reruns under way whose reads a write has changed. */
+  endInvalidated(write: Access): void {
+    for (const each of this.all)
+      if (each.turn?.isReturning === true && each.wait === undefined && !each.isAway)
+        each.isOver ||= invalidates(write, each.access)
+  }
+
   /** Returns an open turn that a write without a ticket may share. */
   sharedTurnFor(access: Access, nowMs: number): Reservation | undefined {
     return this.all.find(

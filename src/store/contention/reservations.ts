@@ -23,7 +23,8 @@
  * turn for as long as it has waited, so they keep half of the time.
  *
  * A holder may be dead or hung, and renewals would not reveal the latter. A first turn therefore lapses once it has kept
- * a request waiting for 1.5 s. A transaction that returns after that is alive, and its next turn is longer.
+ * a request waiting for 1.5 s. A transaction that returns after that is alive, and its next turn is longer. Any
+ * turn ends once a write has outwaited it and changed what it read, because its run can no longer commit.
  *
  * Invariants:
  *
@@ -190,11 +191,14 @@ export class Reservations {
     return true
   }
 
-  /** Ends the turn that a write has used, unless its caller will try again or further writes share it. */
+  /** Ends the turns that a write has passed, and its own unless its caller will try again or further writes share it. */
   applied(replica: Replica, call: Call, result: KvResult): void {
-    const used = this.#queues.has(replica) ? this.#used.get(call) : undefined
-    if (used === undefined) return
+    const queue = this.#queues.get(replica)
+    if (queue === undefined) return
     const nowMs = this.#clock.nowMs()
+    if (nowMs >= lastWaitMs(call) && hasChangedKeys(result)) queue.endInvalidated(this.accessOf(call))
+    const used = this.#used.get(call)
+    if (used === undefined) return
     used.hasMetReaders ||= result.kind === 'busy'
     if (nowMs < used.sharedUntilMs) used.untilMs = Math.min(used.sharedUntilMs, nowMs + TURN_MARGIN_MS)
     else if (used.turn !== undefined && mayRetry(result, used.isOpen)) used.untilMs = turnEndMs(used, used.turn, nowMs)
@@ -409,6 +413,14 @@ function shorten(queue: ReservationList, holder: Reservation, nowMs: number): vo
     const leftMs = Math.max(PATIENCE_MS, Math.min(holder.turn?.patienceMs ?? 0, spareMs))
     holder.untilMs = Math.min(holder.untilMs, nowMs + leftMs)
   }
+}
+
+function hasChangedKeys(result: KvResult): boolean {
+  if (result.kind === 'delete-range' || result.kind === 'range-deleted') return result.deleted > 0
+  return (
+    result.kind === 'operations' &&
+    result.results.some((each) => (each.kind === 'delete' ? each.deleted : ['put', 'increment'].includes(each.kind)))
+  )
 }
 
 /** The holder of an open turn may also repeat a write whose own condition has failed. */

@@ -161,6 +161,27 @@ for (const [name, write] of Object.entries(WAITERS))
         assert.ok(tookMs < limitMs, `${tookMs} ms`)
       }))
 
+for (const isExactlyOnce of [false, true])
+  test(`only a write that changes a key ends the turn that it passes${isExactlyOnce ? ', exactly once' : ''}`, () =>
+    withShards(1, [], async (cluster) => {
+      const db = newClient(cluster, 1, isExactlyOnce)
+      const options = { timeout: 400 }
+      await hangAfter(cluster.client, 2)
+      await assert.rejects(db.put('a/stock', '1', { ...options, ifAbsent: true }), { code: 'PRECONDITION_FAILED' })
+      for (const isHeld of [true, false]) {
+        const tookMs = await durationOf(db.put('a/stock', '1', options))
+        assert.ok(isHeld ? tookMs >= 200 : tookMs < 50, `${tookMs} ms`)
+      }
+    }))
+
+test('a range delete waits only once for a holder that hangs', () =>
+  withShards(1, [], async ({ client: db }) => {
+    for (let i = 0; i < 9; i++) await db.batch(Array.from({ length: 500 }, (_, j) => put(`a/${i}/${j}`)))
+    await hangAfter(db, 2)
+    const tookMs = await durationOf(db.deleteRange({ prefix: 'a/', timeout: 2_000 }))
+    assert.ok(tookMs < 1_200, `${tookMs} ms`)
+  }))
+
 test('a turn delays neither a renewal, nor an expiry, nor a write beyond its timeout', () =>
   withShards(1, [], async (cluster) => {
     const { client: db } = cluster
@@ -171,8 +192,11 @@ test('a turn delays neither a renewal, nor an expiry, nor a write beyond its tim
     await db.put('x', '')
     await sleep(4_000)
     assert.ok((await durationOf(db.touch('lease', { ttl: 60, ifRevision }))) < 50)
-    for (const writer of [db, newClient(cluster, 1, true)])
-      assert.ok((await durationOf(writer.put('x', '', { timeout: 200 }))) >= 100)
+    // A write that changes nothing leaves the turn in place for the expiry.
+    for (const writer of [db, newClient(cluster, 1, true)]) {
+      const write = writer.put('x', '', { ifAbsent: true, timeout: 200 })
+      assert.ok((await durationOf(assert.rejects(write, { code: 'PRECONDITION_FAILED' }))) >= 100)
+    }
     await sleep(3_000)
     assert.equal(await db.get('brief'), undefined)
     assert.equal(await slow, 'none')
