@@ -321,7 +321,11 @@ export class FakeRouter implements RouterWithFeatures {
     return { count: items.length, next }
   }
 
-  deleteRange(start: Key, end: Key | undefined, options: CallOptions): Promise<{ readonly deleted: number }> {
+  deleteRange(
+    start: Key,
+    end: Key | undefined,
+    options: Parameters<RouterWithFeatures['deleteRange']>[2],
+  ): Promise<{ readonly deleted: number }> {
     return this.#call('deleteRange', options, () => {
       const keys = this.#keysIn(start, end)
       for (const key of keys) this.records.delete(key)
