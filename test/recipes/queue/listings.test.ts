@@ -58,15 +58,6 @@ test('a listing ends although jobs arrive faster than it reads', () =>
     assert.deepEqual(await listInPages(cluster, undefined, () => pushJobs(queue, 3)), ids)
   }))
 
-for (const state of ['delayed', undefined])
-  test(`a listing of ${state ?? 'all'} jobs ends although new ones are due before its last`, () =>
-    TestCluster.with(CLUSTER, async (cluster) => {
-      const queue = new Queue(cluster.client, 'q')
-      const ids = await pushJobs(queue, 6, (i) => (i < 5 ? 60_000 : 600_000))
-      const arrive = () => sleep(10).then(() => pushJobs(queue, 3, () => 60_000))
-      assert.deepEqual(await listInPages(cluster, state, arrive), ids)
-    }))
-
 test('a listing of delayed jobs continues after the next ones have become due', () =>
   TestCluster.with(CLUSTER, async (cluster) => {
     const ids = await pushJobs(new Queue(cluster.client, 'q'), 6, (i) => (i < 4 ? 1_000 : 60_000))

@@ -21,18 +21,7 @@ import type { Catalog } from './catalog.ts'
 import { countJobs } from './counts.ts'
 import { companionsOf } from './job-table.ts'
 import { describeJob, encodeValue, LEASE_EXPIRED } from './public-form.ts'
-import {
-  below,
-  fromCursor,
-  isScheduledBetween,
-  listingBeganMs,
-  listingEnd,
-  type Range,
-  remaining,
-  scheduledRanges,
-  toCursor,
-  within,
-} from './ranges.ts'
+import { below, fromCursor, type Range, remaining, scheduledRanges, toCursor, within } from './ranges.ts'
 import { decodeDefinition, publicTime, timerKey } from './schedules.ts'
 
 /** A response ends after this many scans, even if they have found only jobs in other states. */
@@ -81,12 +70,11 @@ async function listJobs(
   { state, cursor, limit = LIMITS.scanPageItemsDefault }: Arguments['queues/jobs'],
 ): Promise<Results['queues/jobs']> {
   const jobs: ListedJob[] = []
-  const beganMs = listingBeganMs(keys, cursor) ?? wallMs
   let scans = 0
   for (const { part } of remaining(keys, await rangesOf(draft, keys, wallMs, state), cursor)) {
     const [, end] = part
     for (let start: Key | undefined = part[0]; start !== undefined && start < end;) {
-      if (scans++ === SCANS_MAX) return { jobs, next: await boundedCursor(draft, keys, start, end, beganMs) }
+      if (scans++ === SCANS_MAX) return { jobs, next: await boundedCursor(draft, keys, start, end) }
       const page = await draft.scan(start, end, Math.min(SCAN_ITEMS_MAX, Math.max(SCAN_ITEMS_MIN, limit + 1)))
       await draft.fetch(
         [],
@@ -94,9 +82,7 @@ async function listJobs(
       )
       for (const item of page.items) {
         if (jobs.length === limit || draft.fill >= 1)
-          return { jobs, next: await boundedCursor(draft, keys, item.key, end, beganMs) }
-        // These can arrive before the end of the range. A time in the future is from a wrong clock, and proves nothing.
-        if (isScheduledBetween(keys, item.key, beganMs, wallMs)) continue
+          return { jobs, next: await boundedCursor(draft, keys, item.key, end) }
         const job = await listed(draft, keys, wallMs, item, state)
         if (job !== undefined) jobs.push(job)
       }
@@ -110,15 +96,9 @@ async function listJobs(
  * Ends the range at its present last key, so that a listing cannot chase new jobs. A retried job has a higher number than
  * any dead letter, so it is not listed again if it fails again.
  */
-async function boundedCursor(
-  draft: Draft,
-  keys: QueueLayout,
-  start: Key,
-  end: Key,
-  beganMs: number,
-): Promise<string | null> {
+async function boundedCursor(draft: Draft, keys: QueueLayout, start: Key, end: Key): Promise<string | null> {
   const [last] = (await draft.list(start, end, 1, true)).items
-  return toCursor(keys, start, listingEnd(last?.key ?? start, beganMs))
+  return toCursor(keys, start, `${last?.key ?? start}\0`)
 }
 
 /** In the order of delivery. */

@@ -1,7 +1,6 @@
 /**
  * The key ranges of a queue's jobs, and the cursors into them. A cursor is the base64url form of the remaining part of one
- * range, relative to the queue: `<start>.<end>`. In a listing of jobs, the end is the last key, a zero byte and the time at
- * which the listing began.
+ * range, relative to the queue: `<start>.<end>`.
  */
 import type { Key } from '../../../../shard-map/index.ts'
 import { LIMITS } from '../../../base/index.ts'
@@ -48,21 +47,6 @@ export function fromCursor(keys: QueueLayout, cursor: string | undefined): Range
   if (cursor === undefined) return undefined
   const [start = '', end = ''] = cursor.split('.')
   return [keyOfPosition(keys.base, start), keyOfPosition(keys.base, end)]
-}
-
-export function listingEnd(last: Key, beganMs: number): Key {
-  return `${last}\0${beganMs}`
-}
-
-export function listingBeganMs(keys: QueueLayout, cursor: string | undefined): number | undefined {
-  return Number(fromCursor(keys, cursor)?.[1].split('\0').at(-1)) || undefined
-}
-
-/** Whether `key` is that of a scheduled job with a time of push in (`afterMs`, `untilMs`]. */
-export function isScheduledBetween(keys: QueueLayout, key: Key, afterMs: number, untilMs: number): boolean {
-  if (!key.startsWith(keys.scheduled)) return false
-  const pushedMs = Number(/^\d+\/(\d{16})/.exec(key.slice(keys.scheduled.length))?.[1])
-  return pushedMs > afterMs && pushedMs <= untilMs
 }
 
 export function positionOf(base: Key, key: Key): string {
