@@ -11,7 +11,7 @@ const IDLE_MS = 20_000
 const CREDENTIALS_HINT = 'check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, and the bucket policy'
 const ENDPOINT_HINT = 'check that the bucket exists, and the values of AWS_ENDPOINT_URL and AWS_REGION'
 const PROXY_HINT = 'check AWS_ENDPOINT_URL, and any proxy before the server'
-const SIZE_HINT = 'raise the limit on request bodies in the proxy before the server; files are sent in parts of 8 MiB'
+const SIZE_HINT = 'remove the limit on request bodies in the proxy before the server; a request can exceed 8 MiB'
 const EXPIRED_CREDENTIALS = ['ExpiredToken', 'ExpiredTokenException', 'TokenRefreshRequired']
 const TRANSIENT_ERRORS = ['RequestTimeout', 'BadDigest', 'NoSuchUpload']
 
