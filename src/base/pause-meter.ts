@@ -20,6 +20,8 @@ const INTERVAL_MS = 250
 const LATE_MS = 100
 
 export class PauseMeter {
+  /** The sum of all pauses that have been noticed. */
+  totalMs = 0
   readonly #clock: Clock
   readonly #readBacklog: () => Promise<void>
   /** The durations of the pauses whose backlog is being read. */
@@ -52,6 +54,7 @@ export class PauseMeter {
     if (nowMs - this.#dueMs > LATE_MS) {
       const durationMs = nowMs - this.#dueMs
       this.#dueMs = nowMs
+      this.totalMs += durationMs
       void this.#countUntilRead(durationMs)
     }
     return this.#longestMs

@@ -75,10 +75,13 @@ export class Command {
   }
 }
 
-/** A commit is tried until the last of its commands' deadlines. */
+/**
+ * A commit is tried until the first of its commands' deadlines, so that none is applied late. If it has had no effect by
+ * then, the routers of the others repeat them.
+ */
 export function commitTimeoutMs(commands: readonly Command[], nowMs: number): number {
-  const leftMs = Math.max(LATE_COMMIT_MS, ...commands.map(({ deadlineMs }) => deadlineMs - nowMs))
-  return Math.min(LIMITS.requestTimeoutMsMax, leftMs)
+  const leftMs = Math.min(LIMITS.requestTimeoutMsMax, ...commands.map(({ deadlineMs }) => deadlineMs - nowMs))
+  return Math.max(LATE_COMMIT_MS, leftMs)
 }
 
 /**

@@ -4,7 +4,7 @@
  * command's uncommitted write.
  */
 import type { Key } from '../../shard-map/index.ts'
-import { type Clock, type MemoryPool, present, type Random } from '../base/index.ts'
+import { type Clock, LIMITS, type MemoryPool, present, type Random } from '../base/index.ts'
 import type { Client } from '../client/index.ts'
 import type { KvReceipt, ReceiptConflict } from '../machine/index.ts'
 import { type CommandOutcome, decodeOutcome, encodeOutcome, FlotillaError } from '../protocol/index.ts'
@@ -85,8 +85,8 @@ export class Group {
     }
   }
 
-  get #timeoutMs(): number {
-    return commitTimeoutMs(this.#candidates, this.#context.clock.nowMs())
+  get #readTimeoutMs(): number {
+    return Math.min(LIMITS.requestTimeoutMsMax, Math.max(1_000, this.#deadlineMs - this.#context.clock.nowMs()))
   }
 
   #addDuplicate(command: Command): boolean {
@@ -119,7 +119,7 @@ export class Group {
       durationMsMax: (Math.min(...commands.map(({ deadlineMs }) => deadlineMs)) - clock.nowMs()) / 2,
       outputBytesMax: this.memory.outputBytesMax,
     }
-    const reads = this.memory.reads(client, () => this.#timeoutMs)
+    const reads = this.memory.reads(client, () => this.#readTimeoutMs)
     const result = await first.host.evaluate(task, reads).catch(asFlotillaError)
     if (result instanceof FlotillaError) for (const command of commands) command.fail(result)
     else if (result.kind === 'evaluated') return this.#accept(commands, result)
@@ -152,7 +152,8 @@ export class Group {
     items: readonly KvReceipt[],
   ): Promise<readonly (ReceiptConflict | undefined)[] | undefined> {
     const { router } = this.#context
-    const timeoutMs = this.#timeoutMs
+    const commands = this.#evaluated.map(({ command }) => command)
+    const timeoutMs = commitTimeoutMs(commands, this.#context.clock.nowMs())
     const receipts = { instance: this.#instance, items }
     if (items.length > 0) return (await router.commitReceipts(transaction, receipts, { timeoutMs })).conflicts
     if (needsCommit) await router.commit(transaction, { timeoutMs, revisions: false })

@@ -101,3 +101,19 @@ onOneStore('a push that is paused during its evaluation does not commit', async 
   await delay(SETTLE_MS)
   assert.equal((await queue.counts()).waiting, 0)
 })
+
+onOneStore('a round of a queue commits within the shortest timeout of its pushes', async (cluster) => {
+  const router = cluster.routerOf('s1')
+  const { commit } = router
+  const timeouts: number[] = []
+  router.commit = (request, options) => {
+    if (request.operations.some(({ key }) => key.startsWith('jobs/items/'))) timeouts.push(options.timeoutMs ?? 0)
+    return commit.call(router, request, options)
+  }
+  const push = (timeoutMs: number) => router.coordinate('queues/push', 'jobs', { value: '' }, { timeoutMs })
+  await Promise.all([push(9_000), push(2_000)])
+  assert.deepEqual(
+    timeouts.map((timeoutMs) => Math.ceil(timeoutMs / 1_000)),
+    [2],
+  )
+})

@@ -116,8 +116,12 @@ export class Round {
     const grows =
       this.applied.some(({ operation }) => addsData(operation)) || this.served.some(({ open }) => addsData(open.poll))
     const isControl = this.applied.some(({ operation }) => CONTROL_OPERATIONS.includes(operation.name))
-    const commands = [...this.applied, ...this.served.map(({ open }) => open)].map(({ command }) => command)
-    const leftMs = commands.length === 0 ? ROUND_TIMEOUT_MS : commitTimeoutMs(commands, this.#context.clock.nowMs())
+    // Renewals and releases name their lease, so they are harmless when they are late. Their timeouts are short.
+    const changes = this.applied.filter(({ operation }) => !CONTROL_OPERATIONS.includes(operation.name))
+    const leftMs = commitTimeoutMs(
+      changes.map(({ command }) => command),
+      this.#context.clock.nowMs(),
+    )
     const options = { timeoutMs: Math.min(ROUND_TIMEOUT_MS, leftMs), revisions: true, usesReserve: !grows, isControl }
     const items = keyed.map(({ command, outcome }) => ({
       ...present(command.request.once, 'the idempotency key of a command'),

@@ -29,8 +29,8 @@ export class GatewayPauses {
   /** The gateway's own server, and those of the application in which it is mounted. */
   readonly #servers = new Set<EventEmitter>()
   #accepted = 0
-  /** The requests that an application's server has read after a pause. Its middleware may outlast the backlog. */
-  readonly #waited = new WeakMap<object, number>()
+  /** For each request of an application's server, the sum of the pauses before it. Middleware may outlast a backlog. */
+  readonly #earlierMs = new WeakMap<object, number>()
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -41,12 +41,13 @@ export class GatewayPauses {
     this.#servers.add(server.on('connection', this.#onConnection))
   }
 
-  /** Returns the pause for which a mounted request had waited when Node read it. Its server is observed from now on. */
+  /** Returns the pauses that a mounted request has waited for, also in middleware. Its server is observed from now on. */
   pausedMsOf(incoming: IncomingMessage | undefined): number {
     const { server } = Object(incoming?.socket)
     if (server instanceof EventEmitter && !this.#servers.has(server))
       this.observe(server.prependListener('request', this.#onRequest))
-    return (incoming && this.#waited.get(incoming)) ?? 0
+    const earlierMs = incoming && this.#earlierMs.get(incoming)
+    return earlierMs === undefined ? 0 : this.meter.totalMs - earlierMs
   }
 
   stop(): void {
@@ -60,7 +61,7 @@ export class GatewayPauses {
 
   readonly #onRequest = (incoming: IncomingMessage): void => {
     const pausedMs = this.meter.pausedMs(this.#clock.nowMs())
-    if (pausedMs > 0) this.#waited.set(incoming, pausedMs)
+    this.#earlierMs.set(incoming, this.meter.totalMs - pausedMs)
   }
 
   async #readBacklog(): Promise<void> {
@@ -74,7 +75,9 @@ export class GatewayPauses {
 
 /** A middleware step. The calls of a list are checked individually. */
 export function dropLateWrite(exchange: Exchange, { method, path }: RouteDefinition): boolean | Promise<boolean> {
-  if (exchange.pausedMs === 0 || method === 'GET' || method === 'HEAD' || path === CALLS_PATH) return true
+  if (method === 'GET' || method === 'HEAD' || path === CALLS_PATH) return true
+  // The pause of a server's first mounted request may have gone unnoticed.
+  if (exchange.pausedMs === 0 && !(exchange.isMounted && exchange.isAbandoned)) return true
   const countedMs = exchange.pausedMs - UNCOUNTED_MS
   if (countedMs > 0) {
     exchange.deadlineMs -= countedMs

@@ -1,7 +1,7 @@
 /** Requests that have waited for a paused gateway. Its clock jumps while their bytes are in the kernel's buffers. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { createServer } from 'node:http'
+import { createServer, type IncomingMessage } from 'node:http'
 import { type AddressInfo, connect, type Socket } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
@@ -9,7 +9,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { connect as connectClient } from '../../../src/index.ts'
 import { poll } from '../../../tools/dev/cluster/poll.ts'
 import { realClock } from '../../support/clocks/real-clock.ts'
-import { startHarness } from '../../support/gateway/harness.ts'
+import { type Harness, startHarness } from '../../support/gateway/harness.ts'
 
 const WAIT_MS = 20_000
 
@@ -76,18 +76,36 @@ for (const isMounted of [false, true])
     assert.deepEqual(new Set(await Promise.all(statuses)), new Set([429]))
   })
 
-test("a pause counts for a write that an application's middleware passes on after the backlog", async (t) => {
-  const { h, pause } = await start(t, { allowAnonymous: true })
-  const server = createServer((...exchange) => void delay(50).then(() => h.gateway.handler(...exchange)))
+/** Mounts the gateway behind middleware that calls `during` and then waits. */
+async function mount(t: TestContext, { gateway }: Harness, during: (incoming: IncomingMessage) => void = () => {}) {
+  const server = createServer((incoming, outgoing) => {
+    during(incoming)
+    void delay(400).then(() => gateway.handler(incoming, outgoing))
+  })
   t.after(() => server.close())
   await once(server.listen(0, '127.0.0.1'), 'listening')
-  const open = () => connect((server.address() as AddressInfo).port, '127.0.0.1')
-  assert.equal(await send(open(), request('GET', 'absent', 20_000)), 404)
-  const status = send(open(), request('PUT', 'k', 20_000))
-  pause(30_000)
-  assert.equal(await status, 429)
-  await h.gateway.close()
-  assert.equal(server.listenerCount('request'), 1)
+  return { server, open: () => connect((server.address() as AddressInfo).port, '127.0.0.1') }
+}
+
+for (const isBefore of [true, false])
+  test(`a pause ${isBefore ? 'before' : 'in'} an application's middleware counts after the backlog`, async (t) => {
+    const { h, pause } = await start(t, { allowAnonymous: true })
+    const { server, open } = await mount(t, h, ({ method }) => pause(method === 'PUT' && !isBefore ? 30_000 : 0))
+    assert.equal(await send(open(), request('GET', 'absent', 20_000)), 404)
+    const status = send(open(), request('PUT', 'k', 20_000))
+    if (isBefore) pause(30_000)
+    assert.equal(await status, 429)
+    await h.gateway.close()
+    assert.equal(server.listenerCount('request'), 1)
+  })
+
+test("a write whose connection has closed in an application's middleware is dropped", async (t) => {
+  const { h } = await start(t, { allowAnonymous: true })
+  const { open } = await mount(t, h, () => socket.destroy())
+  const socket = open()
+  socket.write('DELETE /kv/k HTTP/1.1\r\nHost: x\r\n\r\n')
+  await poll('the request has ended', WAIT_MS, () => h.observed.length > 0)
+  assert.deepEqual(h.router.calls, [])
 })
 
 for (const timeout of [20_000, 40_000])
