@@ -132,8 +132,9 @@ function unrepeatable(): FlotillaError {
     code: 'INVALID_VALUE',
     message:
       'the schema gives it another value in each validation, and that value cannot be stored; generate a time or an id ' +
-      'with a default, such as .default(() => new Date()), or in the handler, and not in a transform; move renaming and ' +
-      `filters to the handler; and generate at most ${LIMITS.jobDefaultsBytesMax} bytes, including the fields' paths`,
+      'with a default, such as .default(() => new Date()), or in the handler, and not in a transform; move renaming, ' +
+      'conversions, derived fields and filters to the handler; and generate at most ' +
+      `${LIMITS.jobDefaultsBytesMax} bytes, including the fields' paths`,
     outcome: 'none',
     retryable: false,
   })
