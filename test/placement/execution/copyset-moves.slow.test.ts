@@ -10,7 +10,7 @@ import { TestCluster, WAIT_MS } from '../../support/cluster/test-cluster.ts'
 const late = ['s4', 's5', 's6']
 
 test('whole shards move under a checked workload, and a later manual move is not regrouped', async () => {
-  await TestCluster.with({ stores: 6, late, shards: 4, placement: {} }, async (cluster) => {
+  await TestCluster.with({ stores: 6, late, shards: 5, placement: {} }, async (cluster) => {
     const shards = () => cluster.store('s1').map.map.shards
     const keys = shards().map((shard) => `${shard.start}0`)
     const load = cluster.load('growth', keys, 4, 100)

@@ -14,7 +14,7 @@ for (const kind of ['decommission', 'repair', 'rebalance'] as const) {
     const defaults = { ...PLACEMENT_DEFAULTS, snapshotBytesPerSecond: rate, operatorsPerStore: 1, downAfterMs: 4_000 }
     const schedulers = kind === 'rebalance' ? (['balance-replicas'] as const) : (['repair', 'drain'] as const)
     await TestCluster.with(
-      { stores: 4, late: ['s4'], shards: 8, placement: { defaults, schedulers } },
+      { stores: 4, late: ['s4'], shards: 9, placement: { defaults, schedulers } },
       async (cluster) => {
         const value = Uint8Array.from({ length: 4 * rate }, () => cluster.random.below(256))
         for (const { start } of cluster.store('s1').map.map.shards) await cluster.client.put(`${start}!`, value)
