@@ -16,7 +16,7 @@ test('a running and an interrupted backup both take a new snapshot', async (t) =
   await cluster.startAll()
   const put = (store: string, key: string) =>
     cluster.http(store, { method: 'PUT', path: `/kv/${key}`, body: 'x'.repeat(1024 * 1024) })
-  for (let key = 0; key < 8; key++) await put('s1', `${key}`)
+  for (let key = 0; key < 8; key++) assert.equal((await put('s1', `${key}`)).status, 204)
   const leader = await poll('a leader', WAIT_MS, async () => (await cluster.dataShards())[0]?.leader ?? undefined)
   const survivor = cluster.ids.find((id) => id !== leader) ?? ''
   // The first gateway pins the snapshot on its own store.
