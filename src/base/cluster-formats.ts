@@ -2,8 +2,8 @@
  * The cluster format versions. A format covers the commands, records and behaviour on which all stores must agree.
  * `placement/format-upgrade.ts` describes how a cluster adopts one.
  *
- * To add a format, declare it here, raise `FORMAT_READ` to it, and let the leader of each operation that needs it call
- * `Formats.rejection`. No format has the number 11, which marks a data directory with compressed tables.
+ * To add a format, declare it here, raise `FORMAT_READ` to it, and let the leader reject each operation that needs it
+ * while `Formats.inUse` is lower. No format has the number 11, which marks a data directory with compressed tables.
  */
 
 /** The format of a directory without a mark, and of a cluster without the setting. */

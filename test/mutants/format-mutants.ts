@@ -72,14 +72,6 @@ export const FORMAT_MUTANTS: readonly Mutant[] = [
     breaks: 'an older release refuses a directory that may hold what it does not know',
   },
   {
-    id: 'let something be used before its format is',
-    area: 'formats and time',
-    file: STORE_FORMATS,
-    before: 'format <= Math.max(this.#inUse, FORMAT_BASELINE)',
-    after: 'format <= this.#host.options.formatMark.format',
-    breaks: 'nothing above the format in use is proposed',
-  },
-  {
     id: 'start with an unmarked directory',
     area: 'formats and time',
     file: 'src/store/store.ts',

@@ -1,13 +1,10 @@
 /** Cluster formats: the baseline needs no store's consent, and a later format is adopted once every store reads it. */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
-import { type EventSink, FORMAT_BASELINE, FORMAT_FIRST, silentLogger } from '../../src/base/index.ts'
+import { mock, test } from 'node:test'
+import { type EventSink, FORMAT_BASELINE, FORMAT_FIRST } from '../../src/base/index.ts'
 import { FormatUpgrade } from '../../src/placement/format-upgrade.ts'
 import { PLACEMENT_DEFAULTS } from '../../src/placement/index.ts'
 import { Collection, Queue } from '../../src/recipes/index.ts'
-import { MemoryFormatMark } from '../../src/storage/index.ts'
-import { Formats } from '../../src/store/heartbeats/formats.ts'
-import { SettingsCache } from '../../src/store/heartbeats/settings-cache.ts'
 import { delay, poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster } from '../support/cluster/test-cluster.ts'
 import { scaled } from '../support/scale.ts'
@@ -29,12 +26,13 @@ function adopted(cluster: TestCluster, format: number): Promise<unknown> {
   )
 }
 
-/** Waits until the gate of the next format on `id` names the obstacle, and returns the reason of its error. */
-async function gated(cluster: TestCluster, id: string, obstacle: RegExp): Promise<string | undefined> {
-  const rejection = () => cluster.store(id).formats.rejection(NEXT, 2)
-  await poll(`${id} reports ${obstacle}`, WAIT_MS, () => obstacle.test(rejection()?.message ?? ''))
-  assert.deepEqual([rejection()?.code, rejection()?.outcome, rejection()?.leader], ['NOT_READY', 'none', id])
-  return rejection()?.reason
+/** Waits until the driver names the obstacle to the store `id`, and returns whether every known store reads the format. */
+async function blocked(id: string, obstacle: RegExp): Promise<boolean | undefined> {
+  const { mock: spy } = mock.method(FormatUpgrade.prototype, 'onHeartbeat')
+  const named = () =>
+    spy.calls.find((call) => call.arguments[0].info.id === id && obstacle.test(call.result?.blockedReason ?? ''))
+  await poll(`${id} receives ${obstacle}`, WAIT_MS, () => named() !== undefined).finally(() => spy.restore())
+  return named()?.result?.isSupported
 }
 
 /** Stores that read the baseline until `upgrade` restarts them. */
@@ -115,14 +113,6 @@ test('leaders serve every feature while the setting is still at the first format
   })
 })
 
-test('a store regards a driver that names no obstacle as lacking the next format', () => {
-  const options = { logger: silentLogger, formatMark: new MemoryFormatMark(), formatRead: NEXT }
-  const formats = new Formats({ id: 's1', options, settings: new SettingsCache() }, () => {})
-  formats.onResponse({ mark: FORMAT_FIRST, blockedReason: undefined }, 's2')
-  assert.equal(formats.rejection(FORMAT_BASELINE, 2), undefined)
-  assert.equal(formats.rejection(NEXT, 2)?.reason, 'upgrade-required')
-})
-
 test('a rolling upgrade adopts the next format by itself, after the last store and all marks', async () => {
   const { formatRead, upgrade } = releases()
   const marks: number[][] = []
@@ -135,13 +125,12 @@ test('a rolling upgrade adopts the next format by itself, after the last store a
     for (const id of ['s1', 's2']) {
       await upgrade(running, id)
       await load.succeed(20)
-      assert.equal(await gated(running, id, /store s[23] .*upgrade that store/), 'upgrade-required')
+      assert.equal(await blocked(id, /store s[23] .*upgrade that store/), false)
       for (const each of IDS) assert.equal(running.markOf(each), FORMAT_BASELINE, 'a downgrade is still possible')
     }
     await upgrade(running, 's3')
     await adopted(running, NEXT)
     assert.deepEqual(marks, [[NEXT, NEXT, NEXT]])
-    for (const { formats } of running.runningStores()) assert.equal(formats.rejection(NEXT, 2), undefined)
     await load.verify()
   })
 })
@@ -151,9 +140,9 @@ test('an upgraded driver names the store that lacks the next format, and then th
   await TestCluster.with({ stores: 4, founders: 3, formatRead }, async (cluster) => {
     await poll('s4 is registered', WAIT_MS, () => cluster.store('s1').map.map.stores.length === 4)
     for (const id of IDS) await upgrade(cluster, id)
-    assert.equal(await gated(cluster, 's1', /store s4 runs release/), 'upgrade-required')
+    assert.equal(await blocked('s1', /store s4 runs release/), false)
     cluster.crash('s4')
-    assert.equal(await gated(cluster, 's1', /store s4 is unreachable/), undefined)
+    assert.equal(await blocked('s1', /store s4 is unreachable/), true)
     assert.equal(cluster.markOf('s1'), FORMAT_BASELINE)
     upgraded.add('s4')
     await cluster.start('s4')
@@ -170,7 +159,7 @@ test('an upgraded store that has stopped since its last heartbeat blocks the nex
     cluster.crash('s4')
     await delay(LATER_MS)
     await upgrade(cluster, 's5')
-    await gated(cluster, 's1', /store s4 is unreachable/)
+    await blocked('s1', /store s4 is unreachable/)
     assert.equal(cluster.markOf('s1'), FORMAT_BASELINE)
   })
 })
@@ -180,8 +169,7 @@ for (const older of IDS) {
     await TestCluster.with({ formatRead: (id) => (id === older ? FORMAT_BASELINE : NEXT) }, async (cluster) => {
       await delay(LATER_MS)
       for (const { formats } of cluster.runningStores()) assert(formats.inUse < NEXT, 'the format was adopted')
-      const id = older === 's1' ? 's2' : 's1'
-      assert.equal(await gated(cluster, id, new RegExp(`store ${older} `)), 'upgrade-required')
+      assert.equal(cluster.markOf(older), FORMAT_BASELINE)
     })
   })
 }

@@ -3,18 +3,13 @@
  * when the placement driver asks, and confirms that in its next heartbeat. The driver decides on the upgrade and
  * publishes it through the cluster settings; see `placement/format-upgrade.ts`.
  */
-import type { ShardId, StoreId } from '../../../shard-map/index.ts'
 import { FORMAT_BASELINE, FORMAT_FIRST, FORMAT_READ, type Logger } from '../../base/index.ts'
 import { formatInUse } from '../../machine/index.ts'
-import type { ErrorValue, FormatsResponse, StoreFormats } from '../../protocol/index.ts'
+import type { FormatsResponse, StoreFormats } from '../../protocol/index.ts'
 import type { FormatMark } from '../../storage/index.ts'
-import { notReady } from '../replica/errors.ts'
 import type { SettingsCache } from './settings-cache.ts'
 
-const PREPARING = 'its stores are preparing for it'
-
 interface Host {
-  readonly id: StoreId
   readonly options: {
     readonly logger: Logger
     readonly formatMark: FormatMark
@@ -27,9 +22,6 @@ export class Formats {
   readonly #host: Host
   readonly #expediteHeartbeat: () => void
   #inUse = FORMAT_FIRST
-  /** Why the cluster has not adopted this store's newest format. */
-  #obstacle = PREPARING
-  #needsUpgrade = false
   #isMarking = false
   #isTooOld = false
 
@@ -53,16 +45,6 @@ export class Formats {
   }
 
   /**
-   * Returns the error for an operation that needs `format`, or undefined if it may proceed. Routers retry it here until
-   * their deadline, unless a store must be upgraded first.
-   */
-  rejection(format: number, shard: ShardId): ErrorValue | undefined {
-    if (format <= Math.max(this.#inUse, FORMAT_BASELINE)) return undefined
-    const error = notReady(shard, `the cluster cannot do this yet: ${this.#obstacle}`)
-    return { ...error, leader: this.#host.id, ...(this.#needsUpgrade && { reason: 'upgrade-required' }) }
-  }
-
-  /**
    * Must complete before the store has a replica. Leaders use the baseline without asking. A founder holds replicas
    * before it is registered, so its cluster may adopt the newest format without having heard from it.
    */
@@ -77,16 +59,10 @@ export class Formats {
     return { reads: this.reads, marked: this.#host.options.formatMark.format }
   }
 
-  /** Handles the response of the driver on the store `driver` to the last report. */
-  onResponse({ mark, blockedReason, isSupported = false }: FormatsResponse, driver: StoreId): void {
-    this.#needsUpgrade = !isSupported
-    this.#obstacle =
-      blockedReason ?? (isSupported ? PREPARING : `store ${driver} does not support this format; upgrade that store`)
-    if (mark > this.#host.options.formatMark.format) this.#mark(mark)
-  }
-
-  #mark(format: number): void {
+  /** Handles the driver's response to the last report. */
+  onResponse({ mark: format }: FormatsResponse): void {
     const { formatMark, logger } = this.#host.options
+    if (format <= formatMark.format) return
     if (format > this.reads) {
       const message = `this release reads formats up to ${this.reads} and the cluster uses ${format}: upgrade this store`
       if (!this.#isTooOld) logger.log('error', message)

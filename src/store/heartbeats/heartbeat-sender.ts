@@ -153,7 +153,7 @@ export class HeartbeatSender implements StoreService {
         if (config !== undefined) this.#store.settings.learn(config)
         if (snapshotBytesPerSecond !== undefined)
           this.#store.budgets.limit(snapshotBytesPerSecond, repairBytesPerSecond)
-        if (formats !== undefined) this.#store.formats.onResponse(formats, target ?? this.#store.id)
+        if (formats !== undefined) this.#store.formats.onResponse(formats)
         this.#store.time.observe(timeMs, requestedMs)
         if (map !== undefined) this.#store.learnMap(map, leaders)
         else this.#store.map.learnLeaders(leaders)
