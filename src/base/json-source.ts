@@ -2,6 +2,10 @@
 
 /** Finds the end of a string, an object or an array, which may arrive in pieces. It does not check the syntax. */
 export class JsonScanner {
+  /** The deepest nesting so far. */
+  depthMax = 0
+  /** The characters so far that are neither in a string nor white space. They decide the memory that parsing needs. */
+  syntaxChars = 0
   #depth = 0
   #isInString = false
   #isEscaped = false
@@ -9,11 +13,12 @@ export class JsonScanner {
   /** Returns the position after the value that starts or continues at `from`, or undefined if `text` ends before it. */
   endIn(text: string, from: number): number | undefined {
     for (let at = from; at < text.length; at++) {
-      const char = text[at]
+      const char = text.charAt(at)
+      if (!this.#isInString && char > ' ') this.syntaxChars++
       if (this.#isEscaped) this.#isEscaped = false
       else if (char === '"') this.#isInString = !this.#isInString
       else if (this.#isInString) this.#isEscaped = char === '\\'
-      else if (char === '{' || char === '[') this.#depth++
+      else if (char === '{' || char === '[') this.depthMax = Math.max(this.depthMax, ++this.#depth)
       else if (char === '}' || char === ']') this.#depth--
       if (this.#depth === 0 && !this.#isInString) return at + 1
     }

@@ -8,6 +8,7 @@ export type {
   CollectionTx,
   CountQuery,
   Duplicate,
+  FieldType,
   IndexDefinition,
   IndexDefinitions,
   InvalidRecord,

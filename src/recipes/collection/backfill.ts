@@ -51,6 +51,8 @@ interface Comparison {
 export class RecordPass {
   missing = 0
   readonly invalid: InvalidRecord[] = []
+  /** Receives each entry that a record should have, possibly more than once. */
+  onEntry: ((index: Index, key: string, id: string) => void) | undefined
   readonly #catalog: Catalog
   readonly #repairs: boolean
   readonly #indexes: readonly Index[]
@@ -207,6 +209,7 @@ export class RecordPass {
       }
       if (this.#judge !== undefined) result.invalid.push(...(await this.#judge(id, value, judged)))
     }
+    for (const { index, key, id } of all) this.onEntry?.(index, key, id)
     const wanted = all.filter((each) => this.#mayLack(each))
     const isGuess = this.#repairs && this.#lacked.size === 0 && indexes.every(({ ready }) => !ready)
     const keys = [...new Set(wanted.map(({ key }) => key))]

@@ -4,7 +4,7 @@
  *
  * | Field of the JSON document | Meaning                                                                     |
  * |----------------------------|-----------------------------------------------------------------------------|
- * | `format`                   | 2 if an index has `multiEntry`, `ignoreCase` or `defaults`, and otherwise 1 |
+ * | `format`                   | 3 with `types`, 2 with `multiEntry`, `ignoreCase` or `defaults`, or else 1  |
  * | `indexes`                  | `name`, `fields`, `unique`, those options, `generation` and `ready` of each |
  * | `dropped`                  | Names of dropped indexes. A declaration adds these again only in `build`    |
  *
@@ -27,10 +27,12 @@ import {
   toKey,
 } from '../../client/index.ts'
 import { clusterReplaced, FlotillaError } from '../../protocol/error-api/index.ts'
-import { type Index, Layout, type Scalar } from './layout.ts'
+import { FIELD_TYPES } from './field-types.ts'
+import { encodeTyped, type Index, Layout, type Scalar } from './layout.ts'
 import { isJsonObject, mapFields, own, parseRecord } from './record-json.ts'
+import type { FieldType } from './types.ts'
 
-const FORMAT_MAX = 2
+const FORMAT_MAX = 3
 /** A write can touch two entries per index, and must fit in the 64 shards of a transaction. */
 const INDEXES_MAX = 30
 const FIELDS_MAX = 16
@@ -314,14 +316,15 @@ export function definitionText(definition: Definition): string {
 }
 
 function formatOf(indexes: readonly Declaration[]): number {
+  if (indexes.some(({ types }) => types)) return 3
   return indexes.some(({ multiEntry, ignoreCase, defaults }) => multiEntry || ignoreCase || defaults) ? 2 : 1
 }
 
 /** Throws INVALID_VALUE unless the bytes are a definition that this release can maintain. */
 export function parseDefinition(bytes: Uint8Array, collection: string): Definition {
   const { format, indexes, dropped } = (parseRecord(bytes) ?? {}) as Record<string, unknown>
-  if ((format === 1 || format === FORMAT_MAX) && Array.isArray(indexes) && indexes.every(isIndex) && isStrings(dropped))
-    return { indexes, dropped }
+  const isKnown = format === 1 || format === 2 || format === FORMAT_MAX
+  if (isKnown && Array.isArray(indexes) && indexes.every(isIndex) && isStrings(dropped)) return { indexes, dropped }
   const subject = `the definition of the collection ${collection}`
   if (typeof format === 'number' && format > FORMAT_MAX)
     throw invalid('INVALID_VALUE', `${subject} has format ${format}, which requires a newer release of the client`)
@@ -336,10 +339,11 @@ function isIndex(value: unknown): value is Index {
     multiEntry = true,
     ignoreCase = true,
     defaults = {},
+    types = {},
     generation,
     ready,
   } = (value ?? {}) as Record<string, unknown>
-  if (multiEntry !== true || ignoreCase !== true || !isDefaults(defaults)) return false
+  if (multiEntry !== true || ignoreCase !== true || !isDefaults(defaults) || !isTypes(types)) return false
   const isNamed = [name, generation].every((each) => typeof each === 'string' && INDEX_NAME.test(each))
   return isNamed && isStrings(fields) && fields.length > 0 && typeof unique === 'boolean' && typeof ready === 'boolean'
 }
@@ -348,6 +352,11 @@ function isDefaults(value: unknown): value is Record<string, Scalar> {
   const isScalar = (each: unknown): boolean =>
     typeof each === 'string' || typeof each === 'boolean' || Number.isFinite(each)
   return isJsonObject(value) && Object.values(value).every(isScalar)
+}
+
+function isTypes(value: unknown): value is Record<string, FieldType> {
+  const isType = (each: unknown): boolean => typeof each === 'string' && Object.hasOwn(FIELD_TYPES, each)
+  return isJsonObject(value) && Object.values(value).every(isType)
 }
 
 function isStrings(value: unknown): value is string[] {
@@ -362,13 +371,21 @@ function toDeclarations(indexes: object): Declaration[] {
   return entries.map(([name, options]) => {
     checkIndexName(name)
     if (Array.isArray(options)) throw invalidArgument(`the index ${name} must be an object, such as { fields: [...] }`)
-    rejectUnknownFields(options, `the index ${name}`, ['fields', 'unique', 'multiEntry', 'ignoreCase', 'defaults'])
+    rejectUnknownFields(options, `the index ${name}`, [
+      'fields',
+      'unique',
+      'multiEntry',
+      'ignoreCase',
+      'defaults',
+      'types',
+    ])
     const {
       fields,
       unique = false,
       multiEntry = false,
       ignoreCase = false,
       defaults = {},
+      types = {},
     } = options as Record<string, unknown>
     for (const [flag, value] of Object.entries({ unique, multiEntry, ignoreCase }))
       if (typeof value !== 'boolean') throw invalidArgument(`${flag} of the index ${name} must be true or false`)
@@ -379,7 +396,15 @@ function toDeclarations(indexes: object): Declaration[] {
       throw invalidArgument(
         `defaults of the index ${name} must give some of its fields a string, a number or a boolean`,
       )
+    if (!isTypes(types) || Object.keys(types).some((field) => !fields.includes(field)))
+      throw invalidArgument(
+        `types of the index ${name} must give some of its fields the type time, number, string or boolean`,
+      )
+    for (const [field, type] of Object.entries(types))
+      if (Object.hasOwn(defaults, field) && encodeTyped(defaults[field], type, {}) === undefined)
+        throw invalidArgument(`the default of the field ${field} of the index ${name} must be ${FIELD_TYPES[type]}`)
     const defaulted = fields.filter((field) => Object.hasOwn(defaults, field))
+    const typed = fields.filter((field) => Object.hasOwn(types, field))
     return {
       name,
       fields: [...fields],
@@ -387,6 +412,7 @@ function toDeclarations(indexes: object): Declaration[] {
       ...(multiEntry === true && { multiEntry }),
       ...(ignoreCase === true && { ignoreCase }),
       ...(defaulted.length > 0 && { defaults: mapFields(defaulted, (field) => defaults[field]) as typeof defaults }),
+      ...(typed.length > 0 && { types: mapFields(typed, (field) => types[field]) as typeof types }),
     }
   })
 }
@@ -403,11 +429,16 @@ function tooManyIndexes(): FlotillaError {
 export function isSameIndex(a: Declaration, b: Declaration): boolean {
   if (a.unique !== b.unique || a.multiEntry !== b.multiEntry || a.ignoreCase !== b.ignoreCase) return false
   const isSameField = (field: string, i: number): boolean =>
-    field === b.fields[i] && own(a.defaults, field) === own(b.defaults, field)
+    field === b.fields[i] &&
+    own(a.defaults, field) === own(b.defaults, field) &&
+    own(a.types, field) === own(b.types, field)
   return a.fields.length === b.fields.length && a.fields.every(isSameField)
 }
 
-function describe({ fields, unique, multiEntry, ignoreCase, defaults }: Declaration): string {
+function describe({ fields, unique, multiEntry, ignoreCase, defaults, types }: Declaration): string {
   const flags = Object.entries({ unique, multiEntry, ignoreCase }).map(([flag, isSet]) => (isSet ? `${flag} ` : ''))
-  return `${flags.join('')}(${fields.join(', ')})${defaults ? ` with the defaults ${JSON.stringify(defaults)}` : ''}`
+  const maps = Object.entries({ defaults, types }).map(([name, map]) =>
+    map ? ` with the ${name} ${JSON.stringify(map)}` : '',
+  )
+  return `${flags.join('')}(${fields.join(', ')})${maps.join('')}`
 }

@@ -13,11 +13,13 @@
  * Each field is a type letter, its value and `!`. The terminator sorts below every character of a value, so that entries
  * sort by their first field, then by their second, and finally by id.
  */
-import { LIMITS, utf8Decode, utf8DecodeLossy, utf8Encode } from '../../base/index.ts'
+import { isDate, LIMITS, utf8Decode, utf8DecodeLossy, utf8Encode } from '../../base/index.ts'
 import { invalid, invalidArgument } from '../../client/index.ts'
 import type { FlotillaError } from '../../protocol/error-api/index.ts'
 import { foldCase } from './case-folding.ts'
+import { FIELD_TYPES, instantOf, numberOf, typeOfWrapper } from './field-types.ts'
 import { fieldOf, isJsonObject, own, roundedIntegers } from './record-json.ts'
+import type { FieldType } from './types.ts'
 
 export const RECORDS = '/id/'
 export const RESERVED = '/_ix/'
@@ -39,6 +41,8 @@ export interface Index {
   readonly multiEntry?: true
   readonly ignoreCase?: true
   readonly defaults?: Readonly<Record<string, Scalar>>
+  /** Present only if a field has a type, and needs format 3. */
+  readonly types?: Readonly<Record<string, FieldType>>
   /** Distinguishes the entries from those of any earlier index with this name. */
   readonly generation: string
   readonly ready: boolean
@@ -192,10 +196,12 @@ function partOf(
   isRounded?: (number: number) => boolean,
 ): string | FlotillaError | undefined {
   if (value === undefined || value === null) return undefined
-  if (typeof value === 'object') return unindexable(index, field, problemOf(index, value))
+  const type = typeOfField(index, field)
+  const part = encodeTyped(value, type, index)
+  if (part === undefined) return unindexable(index, field, problemOf(index, type, value))
   if (typeof value === 'number' && !Number.isSafeInteger(Math.trunc(value)) && isRounded?.(value))
     return unindexable(index, field, 'has an integer with more digits than an index can hold; store it as a string')
-  return encodeField(value as Scalar, index)
+  return part
 }
 
 function liesInArray(record: unknown, field: string): boolean {
@@ -209,10 +215,22 @@ function hasDottedName(record: unknown, field: string): boolean {
   return Object.hasOwn(record, field) || hasDottedName(own(record, field.slice(0, dot)), field.slice(dot + 1))
 }
 
-function problemOf({ multiEntry }: Index, value: unknown): string {
-  const expected = 'must be a string, a number, a boolean or null'
-  if (multiEntry) return `${expected}; one field of a record can be an array of those`
-  return `${expected}, but ${Array.isArray(value) ? 'is or lies in an array; see multiEntry' : 'is an object'}`
+function problemOf({ multiEntry }: Index, type: FieldType | undefined, value: unknown): string {
+  const expected = `must be ${type ? FIELD_TYPES[type] : 'a string, a number, a boolean or null'}`
+  if (Array.isArray(value))
+    return multiEntry
+      ? `${expected}; one field of a record can be an array of those`
+      : `${expected}, but is or lies in an array; see multiEntry`
+  const wrapped = type ? undefined : typeOfWrapper(Object.keys(value as object)[0])
+  return `${expected}, but is ${kindOf(value, type)}${wrapped ? `; declare the type ${wrapped} for it` : ''}`
+}
+
+/** Describes a value that the type does not accept. */
+export function kindOf(value: unknown, type: FieldType | undefined): string {
+  if (value === undefined || value === null || Number.isNaN(value)) return String(value)
+  if (isDate(value)) return Number.isNaN(value.getTime()) ? 'an invalid Date' : 'a Date'
+  if (typeof value === 'object') return Array.isArray(value) ? 'an array' : 'an object'
+  return typeof value === 'string' && type === 'time' ? 'another string' : `a ${typeof value}`
 }
 
 function tooManyEntries({ name }: Index): FlotillaError {
@@ -226,6 +244,30 @@ function unindexable({ name }: Index, field: string, problem: string): FlotillaE
   return invalidArgument(`the field ${field} of the index ${name} ${problem}`)
 }
 
+export function typeOfField({ types }: Pick<Index, 'types'>, field: string): FieldType | undefined {
+  return own(types, field) as FieldType | undefined
+}
+
+/** Returns undefined unless the type accepts the value. Without a type, any scalar is accepted. */
+export function encodeTyped(
+  value: unknown,
+  type: FieldType | undefined,
+  index: Pick<Index, 'ignoreCase'>,
+): string | undefined {
+  if (type === 'time') {
+    const instant = instantOf(value)
+    return instant && `t${decimal(instant.seconds + SECONDS_BIAS, 14)}${decimal(instant.nanoseconds, 9)}!`
+  }
+  const scalar = type === 'number' || typeof value === 'number' ? numberOf(value) : value
+  const isScalar = typeof scalar === 'string' || typeof scalar === 'number' || typeof scalar === 'boolean'
+  return isScalar && (type ?? typeof scalar) === typeof scalar ? encodeField(scalar, index) : undefined
+}
+
+/** The type of an encoded value of a field without a declared type. */
+export function typeOfPart(part: string): FieldType {
+  return part.startsWith('n') ? 'number' : part.startsWith('b') ? 'boolean' : 'string'
+}
+
 export function encodeField(value: Scalar, { ignoreCase }: Pick<Index, 'ignoreCase'>): string {
   if (typeof value === 'string') return `s${escaped(ignoreCase ? foldCase(value) : value)}!`
   if (typeof value === 'boolean') return value ? 'b1!' : 'b0!'
@@ -237,6 +279,8 @@ export function encodeField(value: Scalar, { ignoreCase }: Pick<Index, 'ignoreCa
   return `${text}!`
 }
 
+/** Makes the seconds of every `Date` positive. */
+const SECONDS_BIAS = 1e13
 const BITS = new DataView(new ArrayBuffer(8))
 const HEX_BYTES = Array.from({ length: 256 }, (_, byte) => hex(byte, 2))
 
@@ -253,6 +297,10 @@ function escaped(text: string): string {
 
 function hex(bits: number, digits: number): string {
   return bits.toString(16).padStart(digits, '0')
+}
+
+function decimal(number: number, digits: number): string {
+  return String(number).padStart(digits, '0')
 }
 
 /** The TTL option for the entries of a record with this TTL. */

@@ -7,7 +7,7 @@ import {
   type RequestOptions,
   type TxnCondition,
 } from '../../client/index.ts'
-import { type BuildResult, buildIndex, RecordPass } from './backfill.ts'
+import { type BuildResult, buildIndex, LISTED_MAX, RecordPass } from './backfill.ts'
 import { type Batch, meanBytes, readRecords, retrying, walk } from './batches.ts'
 import { type Catalog, checkIndexName, currentOf, type Definition } from './definition.ts'
 import { ENTRY_GRACE_SECONDS, entryTtl, type Index } from './layout.ts'
@@ -15,6 +15,7 @@ import { parseRecord } from './record-json.ts'
 import type { Judge, Records } from './records.ts'
 import { verifyIndex } from './schema-changes.ts'
 import type { CheckResult, MaintenanceOptions, Progress } from './types.ts'
+import { MixedSpellings } from './untyped-fields.ts'
 import { entryChanges, readKeys, writeAlone } from './writes.ts'
 
 /** An entry's TTL counts from its commit, which can follow the read of the record's TTL by a transaction's timeout. */
@@ -72,6 +73,8 @@ export async function check(
   )
   const { definition } = since
   const pass = new RecordPass(catalog, repairs, definition.indexes, judge)
+  const spellings = new MixedSpellings(layout)
+  pass.onEntry = (index, key, id) => spellings.add(index, key, id)
   const counts = { records: 0, entries: 0 }
   const counter = async (phase: Progress['phase']): Promise<(items: readonly EntryOf[]) => void> => {
     const report = await reporter(catalog, layout[phase], onProgress, options)
@@ -111,7 +114,8 @@ export async function check(
   }
   for (const { name } of catalog.declared)
     if (!definition.indexes.some((each) => each.name === name) && counts.records > 0) unbuilt.push(name)
-  return { ...counts, ...found, duplicates: pass.duplicates, invalid: pass.invalid, unbuilt }
+  const invalid = [...pass.invalid, ...spellings.found].slice(0, LISTED_MAX)
+  return { ...counts, ...found, duplicates: pass.duplicates, invalid, unbuilt }
 }
 
 type Fault = 'missing' | 'extra'

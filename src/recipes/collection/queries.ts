@@ -1,7 +1,7 @@
 /**
  * Lists and finds records. A query reads entries from the index that it predicts, and then their records together with
  * the definition (`sources.ts`). It drops each entry that its record does not confirm, and starts again if the index has
- * changed.
+ * changed. The values for fields without a type are checked against the entries (`untyped-fields.ts`).
  */
 import { isPromise, LIMITS, present } from '../../base/index.ts'
 import { invalidArgument, keyText, txScopeOf } from '../../client/index.ts'
@@ -19,18 +19,21 @@ import type { Index } from './layout.ts'
 import {
   boundsOf,
   comesFirst,
-  fixedFields,
   idRange,
   indexRange,
+  prefixOfTerms,
   type Query,
   type Range,
+  type Term,
+  termsOf,
   toCursor,
+  whereTerms,
 } from './query-range.ts'
-import { hasTime, type Sample, sampleOf, withStoredTimes } from './query-times.ts'
 import { parseRecord } from './record-json.ts'
 import { type Decode, isUnreadable } from './records.ts'
-import { type EntryPage, type EntryRange, fetchEntries, rangeOfEntry, type Source } from './sources.ts'
+import { type EntryPage, type EntryRange, fetchEntries, rangeOfEntry, type Source, sourceOf } from './sources.ts'
 import type { Page, StoredRecord } from './types.ts'
+import { asDate, isUntypedTime, Probe } from './untyped-fields.ts'
 
 const LIMIT_DEFAULT = 100
 const ROUND_ENTRIES_MAX = LIMITS.lookupEntriesMax
@@ -69,8 +72,6 @@ interface Matches {
 
 const TURN_BYTES_MAX = 256 * 1024
 const INDEX_CHANGED = Symbol('index changed')
-/** Each catalog has its own objects for the indexes. */
-const samplesByIndex = new WeakMap<Index, readonly (Sample | undefined)[]>()
 
 /** Returns a function to call before parsing a record. It returns a pause whenever other work is due. */
 function pacerOf({ catalog, isText }: Reader<unknown>): (record: Uint8Array) => Promise<void> | undefined {
@@ -90,7 +91,7 @@ export function skipsInvalid({ onInvalid = 'throw' }: Pick<Query, 'onInvalid'>):
 
 export async function list<Value>(reader: Reader<Value>, query: Query): Promise<Page<Value>> {
   const skips = skipsInvalid(query)
-  const { matches, cursor } = await readPage(reader, hasTime(query) ? await withTimes(reader, query) : query)
+  const { matches, cursor } = await readPage(reader, query)
   const items: StoredRecord<Value>[] = []
   const invalid: string[] = []
   const pace = pacerOf(reader)
@@ -108,10 +109,9 @@ export async function list<Value>(reader: Reader<Value>, query: Query): Promise<
 }
 
 /** Yields the records before an invalid one, and sizes its pages by the records that it has seen. */
-export async function* scan<Value>(reader: Reader<Value>, given: Query): AsyncIterable<StoredRecord<Value>> {
-  const skips = skipsInvalid(given)
-  let left = toLimit(given.limit, Number.MAX_SAFE_INTEGER)
-  const query = hasTime(given) ? await withTimes(reader, given) : given
+export async function* scan<Value>(reader: Reader<Value>, query: Query): AsyncIterable<StoredRecord<Value>> {
+  const skips = skipsInvalid(query)
+  let left = toLimit(query.limit, Number.MAX_SAFE_INTEGER)
   const pace = pacerOf(reader)
   let cursor: string | undefined
   for (let size = SMALL_ROUND_ENTRIES; ;) {
@@ -180,43 +180,51 @@ async function readPage(reader: Reader<unknown>, query: Query): Promise<Matches>
     }
     return toPage(matches, layout.records, range)
   }
-  const page = await withIndex(
-    reader,
-    query.index,
-    (declaration) => indexRange(catalog, declaration, query),
-    async (index, range) => {
-      const matches = await readMatches(reader, index, range, wanted)
-      return matches === INDEX_CHANGED ? matches : toPage(matches, layout.prefixOf(index), range)
-    },
-  )
+  const prepare = (declaration: Declaration) => {
+    const terms = termsOf(declaration, query)
+    // A cursor belongs to the converted values.
+    const isFinal = !terms.some((term) => asDate(declaration, term))
+    return {
+      terms,
+      range: indexRange(catalog, declaration, isFinal ? query : { ...query, cursor: null }, terms),
+      isFinal,
+    }
+  }
+  const page = await withIndex(reader, query.index, prepare, async (index, prepared) => {
+    let { range } = prepared
+    const read = (terms: readonly Term[]): ReturnType<typeof readMatches> => {
+      if (!prepared.isFinal) range = indexRange(catalog, index, query, terms)
+      return readMatches(reader, index, range, wanted)
+    }
+    const matches = await readChecked(reader, index, prepared.terms, () => true, read)
+    return matches === INDEX_CHANGED ? matches : toPage(matches, layout.prefixOf(index), range)
+  })
   return page ?? { matches: [] }
 }
 
-/** Converts the times of a query to their stored form. The first such query of an index reads one or two of its records. */
-async function withTimes(reader: Reader<unknown>, query: Query): Promise<Query> {
-  if (query.index === undefined) return query
-  const named = (): Index | undefined => reader.catalog.latest.indexes.find(({ name }) => name === query.index)
-  let index = named()
-  let samples = (index && samplesByIndex.get(index)) ?? []
-  // The first record may lack a field that has a default.
-  for (const reverse of samples.length > 0 ? [] : [false, true]) {
-    const [record] = (await readPage(reader, { index: query.index, reverse, limit: 1 })).matches
-    index = named()
-    if (record === undefined || index === undefined) return query
-    const read = await Promise.try(reader.decode, record.id, record.bytes).catch(() => undefined)
-    const json = parseRecord(record.bytes)
-    samples = index.fields.map((field, i) => samples[i] ?? sampleOf(field, json, read))
-    if (samples.includes(undefined)) continue
-    if (read !== undefined) samplesByIndex.set(index, samples)
-    break
+/** Converts the times of a query, runs it, and rejects it if one of the checked values cannot be compared. */
+async function readChecked(
+  { catalog, source }: Reader<unknown>,
+  index: Index,
+  given: readonly Term[],
+  isChecked: (term: Term) => boolean,
+  read: (terms: readonly Term[]) => Promise<Match[] | typeof INDEX_CHANGED>,
+): Promise<Match[] | typeof INDEX_CHANGED> {
+  const probe = new Probe(catalog.layout, index, source)
+  const converts = given.some((term) => asDate(index, term))
+  for (let usesCache = true; ; usesCache = false) {
+    const terms = converts ? await probe.convert(given, usesCache) : given
+    const matches = await read(terms)
+    if (matches === INDEX_CHANGED) return matches
+    const checked = terms.filter(isChecked)
+    // A transaction probes only to confirm an error, because the first entries would join its read set.
+    const hooks = txScopeOf(source)?.hooks
+    const outside = hooks && new Probe(catalog.layout, index, sourceOf(catalog, hooks.requestOptions()))
+    if (outside && (await outside.rejection(terms, checked, matches)) === undefined) return matches
+    const error = await probe.rejection(terms, checked, matches)
+    if (error === undefined) return matches
+    if (!converts || !usesCache) throw error
   }
-  const found = present(index, 'the index')
-  const converted = withStoredTimes(found, samples, query)
-  const [given, stored] = [query, converted].map(({ where = {} }) => fixedFields(found, where).join(''))
-  if (given === stored || samples.some((sample) => sample?.isDate)) return converted
-  // Records may spell times in several ways, and each must stay possible to match.
-  const { matches } = await readPage(reader, { index: query.index, where: query.where, limit: 1 })
-  return matches.length > 0 ? { ...converted, where: query.where } : converted
 }
 
 export async function find<Value>(
@@ -224,32 +232,38 @@ export async function find<Value>(
   name: string,
   fields: unknown,
 ): Promise<StoredRecord<Value> | undefined> {
-  const { catalog, source } = reader
-  const query = { index: name, where: fields }
-  const { where } = hasTime(query) ? await withTimes(reader, query) : query
-  const prepare = (declaration: Declaration): string => {
+  const prepare = (declaration: Declaration): Term[] => {
     if (!declaration.unique) throw invalidArgument(`find requires a unique index, but ${name} is not; use list`)
-    const values = fixedFields(declaration, where)
-    if (values.length === declaration.fields.length) return values.join('')
+    const terms = whereTerms(declaration, fields)
+    if (terms.length === declaration.fields.length) return terms
     throw invalidArgument(`find must be given every field of the index ${name}: ${declaration.fields.join(', ')}`)
   }
-  return await withIndex(reader, name, prepare, async (index, fixed) => {
-    const key = catalog.layout.prefixOf(index) + fixed
-    for (let previous: string | undefined; ;) {
-      // The key may exceed the key limit, in which case no record has the value.
-      const page = catalog.layout.fits(key)
-        ? await fetchEntries(catalog, source, rangeOfEntry(key))
-        : { entries: [], definition: (await source.getMany([catalog.layout.definition]))[0] }
-      const id = page.entries[0]?.id
-      const matches = await confirm(reader, index, page)
-      if (matches === INDEX_CHANGED) return matches
-      const [match] = matches
-      if (match !== undefined) return { id: match.id, value: await reader.decode(match.id, match.bytes, match.json) }
-      if (id === undefined || id === previous) return undefined
-      // The entry is stale, or the value has passed to another record between the two reads.
-      previous = id
-    }
-  })
+  // Most finds that have no match test whether a value is free, and must not pay for a probe.
+  const [match] =
+    (await withIndex(reader, name, prepare, (index, given) =>
+      readChecked(reader, index, given, isUntypedTime, (terms) => readUnique(reader, index, terms)),
+    )) ?? []
+  return match && { id: match.id, value: await reader.decode(match.id, match.bytes, match.json) }
+}
+
+async function readUnique(
+  reader: Reader<unknown>,
+  index: Index,
+  terms: readonly Term[],
+): Promise<Match[] | typeof INDEX_CHANGED> {
+  const { catalog, source } = reader
+  const key = catalog.layout.prefixOf(index) + prefixOfTerms(terms)
+  for (let previous: string | undefined; ;) {
+    // The key may exceed the key limit, in which case no record has the value.
+    const page = catalog.layout.fits(key)
+      ? await fetchEntries(catalog, source, rangeOfEntry(key))
+      : { entries: [], definition: (await source.getMany([catalog.layout.definition]))[0] }
+    const id = page.entries[0]?.id
+    const matches = await confirm(reader, index, page)
+    if (matches === INDEX_CHANGED || matches.length > 0 || id === undefined || id === previous) return matches
+    // The entry is stale, or the value has passed to another record between the two reads.
+    previous = id
+  }
 }
 
 /** Validates a query with `prepare`, and runs it on the ready index. Returns undefined if there are no records yet. */

@@ -2,11 +2,15 @@
 import { bytesToLatin1, isDate, utf8Decode, utf8Encode } from '../../base/index.ts'
 import { base64, bytesOf, invalidArgument } from '../../client/index.ts'
 import type { Catalog, Declaration } from './definition.ts'
-import { encodeField } from './layout.ts'
+import { FIELD_TYPES } from './field-types.ts'
+import { encodeField, encodeTyped, kindOf, typeOfField } from './layout.ts'
 
 const CHECKSUM_CHARS = 7
 const SHOWN_CHARS_MAX = 50
 const ENCODED_DATE = /^(s\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3})Z!$/i
+/** The text of a later year starts with a plus sign, which would sort first. */
+const LAST_MS = Date.UTC(10_000, 0) - 1
+const AFTER_ALL_TIMES = '9999-13'
 
 export interface Query {
   readonly index?: string | undefined
@@ -18,6 +22,17 @@ export interface Query {
   readonly limit?: number | undefined
   readonly cursor?: string | null | undefined
   readonly onInvalid?: unknown
+}
+
+/** One value of a query by an index. */
+export interface Term {
+  readonly name: 'where' | 'from' | 'to' | 'startsWith'
+  /** That of its field in the index. */
+  readonly position: number
+  readonly isTyped: boolean
+  readonly value: unknown
+  /** The encoded value. */
+  readonly part: string
 }
 
 /** The keys that a query selects, relative to the prefix of its index or of the records. */
@@ -41,18 +56,42 @@ export function idRange(catalog: Catalog, query: Query): Range {
   return toRange(catalog, query, [], start ?? '', start ? undefined : from || '\0', to)
 }
 
-export function indexRange(catalog: Catalog, index: Declaration, query: Query): Range {
-  const values = query.where === undefined ? [] : fixedFields(index, query.where)
-  const start = startOf(query)
-  if (values.length === index.fields.length && (query.from ?? query.to ?? start) !== undefined)
-    throw invalidArgument(
-      `from, to and startsWith bound the field after those of where, but where has every field of ${index.name}`,
-    )
-  const [from, to] = (['from', 'to'] as const).map((name) =>
-    query[name] === undefined ? undefined : encodeArgument(index, name, query[name]),
+export function termsOf(index: Declaration, query: Query): Term[] {
+  const terms = query.where === undefined ? [] : whereTerms(index, query.where)
+  const position = terms.length
+  startOf(query)
+  for (const name of ['from', 'to', 'startsWith'] as const) {
+    if (query[name] === undefined) continue
+    if (position === index.fields.length)
+      throw invalidArgument(
+        `from, to and startsWith bound the field after those of where, but where has every field of ${index.name}`,
+      )
+    terms.push(toTerm(index, name, position, query[name]))
+  }
+  return terms
+}
+
+/** The encoded values of the first `count` fields, as far as `where` has them. */
+export function prefixOfTerms(terms: readonly Term[], count = terms.length): string {
+  return terms.reduce(
+    (prefix, { name, position, part }) => (name === 'where' && position < count ? prefix + part : prefix),
+    '',
   )
-  if (start !== undefined) values.push(encodeField(start, index).slice(0, -1))
-  return toRange(catalog, query, [index.name, ...index.fields], values.join(''), from, to)
+}
+
+export function indexRange(catalog: Catalog, index: Declaration, query: Query, terms: readonly Term[]): Range {
+  const named = (name: Term['name']): Term | undefined => terms.find((each) => each.name === name)
+  const fixed = prefixOfTerms(terms) + (named('startsWith')?.part.slice(0, -1) ?? '')
+  const [from, to] = [named('from'), named('to')]
+  return toRange(
+    catalog,
+    query,
+    [index.name, ...index.fields],
+    fixed,
+    from?.part,
+    to?.part,
+    (from ?? to)?.isTyped === false,
+  )
 }
 
 function startOf({ startsWith, from, to }: Query): string | undefined {
@@ -70,11 +109,12 @@ function toRange(
   fixed: string,
   from: string | undefined,
   to: string | undefined,
+  isUntyped = false,
 ): Range {
   if (typeof reverse !== 'boolean') throw invalidArgument('reverse must be true or false')
   const identity = JSON.stringify([bytesToLatin1(scope.namespace), layout.name, order, fixed, from, to, reverse])
   // Without its zone, a time also sorts before those of its millisecond that have further digits.
-  const [start, end] = [from, to].map((bound) => (order.length > 0 ? bound?.replace(ENCODED_DATE, '$1') : bound))
+  const [start, end] = [from, to].map((bound) => (isUntyped ? bound?.replace(ENCODED_DATE, '$1') : bound))
   const range = { fixed, from: start, to: end, reverse, identity }
   return { ...range, after: cursor === undefined || cursor === null ? undefined : positionOf(cursor, range) }
 }
@@ -137,8 +177,8 @@ export function boundsOf(base: string, { fixed, from, to, after, reverse }: Rang
   }
 }
 
-/** Encodes the fields of `where`, which must be the first fields of the index. */
-export function fixedFields(index: Declaration, where: unknown): string[] {
+/** `where` must have the first fields of the index. */
+export function whereTerms(index: Declaration, where: unknown): Term[] {
   const { name, fields } = index
   if (typeof where !== 'object' || where === null || Array.isArray(where) || Symbol.iterator in where || isDate(where))
     throw invalidArgument(`the fields to match must be an object, such as { ${JSON.stringify(fields[0])}: value }`)
@@ -148,21 +188,37 @@ export function fixedFields(index: Declaration, where: unknown): string[] {
     throw invalidArgument(
       `the index ${name} has no field ${JSON.stringify(unknown.slice(0, SHOWN_CHARS_MAX))}; it has ${fields.join(', ')}`,
     )
-  return fields.slice(0, given.length).map((field) => {
-    if (given.includes(field)) return encodeArgument(index, field, (where as Record<string, unknown>)[field])
+  return fields.slice(0, given.length).map((field, position) => {
+    if (given.includes(field)) return toTerm(index, 'where', position, (where as Record<string, unknown>)[field])
     throw invalidArgument(`where must have the first fields of the index ${name}, but skips ${field}`)
   })
 }
 
 /** Rejects an undefined field, which would otherwise widen the query to other records. */
-function encodeArgument(index: Declaration, name: string, value: unknown): string {
-  if (isDate(value) && !Number.isNaN(value.getTime())) return encodeField(value.toISOString(), index)
-  if (typeof value === 'string' || typeof value === 'boolean' || (typeof value === 'number' && !Number.isNaN(value)))
-    return encodeField(value, index)
-  if (typeof value === 'bigint') {
-    if (String(Number(value)) === String(value)) return encodeField(Number(value), index)
-    throw invalidArgument(`${name} has more digits than an index can hold`, 'store and query such a number as a string')
-  }
-  const found = value === null || typeof value === 'number' ? value : isDate(value) ? 'an invalid Date' : typeof value
-  throw invalidArgument(`${name} must be a string, a number, a boolean or a Date, not ${found}`)
+function toTerm(index: Declaration, name: Term['name'], position: number, given: unknown): Term {
+  const field = String(index.fields[position])
+  const type = typeOfField(index, field)
+  const subject = name === 'where' ? field : name
+  if (typeof given === 'bigint' && String(Number(given)) !== String(given))
+    throw invalidArgument(
+      `${subject} has more digits than an index can hold`,
+      'store and query such a number as a string',
+    )
+  if (name === 'startsWith' && (type ?? 'string') !== 'string')
+    throw invalidArgument(`startsWith requires strings, but the field ${field} has the type ${type}`, 'use from and to')
+  const value = typeof given === 'bigint' ? Number(given) : given
+  const isUntypedDate = type === undefined && isDate(value) && !Number.isNaN(value.getTime())
+  const part = isUntypedDate ? encodeDate(value, name, index) : encodeTyped(value, type, index)
+  if (part !== undefined) return { name, position, isTyped: type !== undefined, value, part }
+  if (type === undefined)
+    throw invalidArgument(`${subject} must be a string, a number, a boolean or a Date, not ${kindOf(value, type)}`)
+  throw invalidArgument(
+    `the field ${field} of the index ${index.name} has the type ${type}, so ${name === 'where' ? 'its value' : name} ` +
+      `must be ${FIELD_TYPES[type]}, not ${kindOf(value, type)}`,
+  )
+}
+
+/** For a field without a type. */
+export function encodeDate(date: Date, name: Term['name'], index: Declaration): string {
+  return encodeField(name !== 'where' && date.getTime() > LAST_MS ? AFTER_ALL_TIMES : date.toISOString(), index)
 }

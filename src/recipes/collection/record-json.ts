@@ -1,10 +1,29 @@
 /** Parses records. Other languages write numbers that a double cannot hold, so writers also need their digits. */
-import { utf8Decode } from '../../base/index.ts'
+import { JsonScanner, utf8Decode } from '../../base/index.ts'
+import { invalidArgument } from '../../client/index.ts'
 
 export type JsonObject = Record<string, unknown>
 
 /** Also matches within some strings, which only costs time. */
 const NUMBER = /(?<=^|[:,[\s])-?\d[\d.eE+-]*(?=\s*(?:[,\]}]|$))/g
+
+/** Merges and schemas recurse, so the stack bounds the nesting of a record. */
+export const DEPTH_MAX = 500
+const MANY_BRACKETS = new RegExp(`^(?:[^[{]*[[{]){${DEPTH_MAX + 1}}`)
+
+export function isTooDeep(text: string): boolean {
+  if (!MANY_BRACKETS.test(text)) return false
+  const scanner = new JsonScanner()
+  scanner.endIn(text.trimStart(), 0)
+  return scanner.depthMax > DEPTH_MAX
+}
+
+/** Returns the text, unless it is nested too deeply. */
+export function checkDepth(text: string): string {
+  if (!isTooDeep(text)) return text
+  const message = `a record must have at most ${DEPTH_MAX} levels of nested objects and arrays`
+  throw invalidArgument(message, 'store a deep part as a string; put or del can replace such a stored record')
+}
 
 /** Returns undefined if the record is absent or not UTF-8. */
 export function recordText(bytes: Uint8Array | undefined): string | undefined {

@@ -4,7 +4,7 @@ import { type Codec, invalidArgument, jsonCodec, type Schema } from '../../clien
 import { FlotillaError } from '../../protocol/error-api/index.ts'
 import type { Index, Layout } from './layout.ts'
 import { sortedJson, withStoredNumbers } from './merge.ts'
-import { isJsonObject, parseRecord, recordText } from './record-json.ts'
+import { checkDepth, isJsonObject, parseRecord, recordText } from './record-json.ts'
 import { indexedForm, otherDefault, storedForm, toFound } from './schema-forms.ts'
 import type { InvalidRecord } from './types.ts'
 import type { Write } from './writes.ts'
@@ -43,7 +43,7 @@ export class Records<Value, Input> {
 
   /** Encodes the value at once, because the caller may go on to change it. */
   readonly put = (value: Input): { readonly next: Write['next']; readonly chars: number } => {
-    const text = this.#codec.encode(value)
+    const text = this.#encode(value)
     // The write can fail before it awaits the verdict of an asynchronous schema.
     if (isPromise(text)) text.catch(() => {})
     const chars = isPromise(text) ? JSON.stringify(value).length : text.length
@@ -61,10 +61,10 @@ export class Records<Value, Input> {
 
   update(id: string, change: (old: Value) => Input): Write['next'] {
     return async (old = new Uint8Array(), indexes) => {
+      const oldText = checkDepth(recordText(old) ?? '')
       const output = await this.decode(id, old)
       const found = this.hasSchema ? await toFound(this.#codec, parseRecord(old), output) : undefined
-      const oldText = recordText(old) ?? ''
-      const text = await this.#codec.encode(resultOf('update', oldText, change(output)))
+      const text = await this.#encode(resultOf('update', oldText, change(output)))
       return withStoredNumbers(oldText, found ? await storedForm(this.#codec, text, indexes, found) : text)
     }
   }
@@ -77,7 +77,8 @@ export class Records<Value, Input> {
         ? resultOf('migrate', oldText, change(JSON.parse(oldText) as never, id))
         : JSON.parse(oldText)
       if (value === undefined) return undefined
-      const text = await this.#codec.encode(value as Input)
+      checkDepth(oldText)
+      const text = await this.#encode(value as Input)
       let form: unknown = JSON.parse(text)
       if (this.hasSchema) {
         const read = (json: string) => Promise.try(this.#codec.decode, utf8Encode(json), key)
@@ -106,6 +107,7 @@ export class Records<Value, Input> {
     return async (id, bytes, indexes) => {
       let output: Value
       try {
+        checkDepth(recordText(bytes) ?? '')
         output = await this.#codec.decode(bytes, this.#layout.records + id)
       } catch (error) {
         return [{ id, message: messageOf(error) }]
@@ -128,7 +130,7 @@ export class Records<Value, Input> {
   readonly reread: Reread = async (stored, index) => {
     let output: Value
     try {
-      output = await this.#codec.decode(utf8Encode(JSON.stringify(stored) ?? ''), 'a record')
+      output = await this.#codec.decode(utf8Encode(checkDepth(JSON.stringify(stored) ?? '')), 'a record')
     } catch {
       return { form: stored }
     }
@@ -146,6 +148,11 @@ export class Records<Value, Input> {
     if (form === stored || keysOf(form) === keysOf(stored)) return { form }
     const problem = `the schema reads ${index.fields.join(' or ')} differently from how it is stored; migrate() stores it as it reads`
     return { form, problem }
+  }
+
+  #encode(value: Input): string | Promise<string> {
+    const text = this.#codec.encode(value)
+    return isPromise(text) ? text.then(checkDepth) : checkDepth(text)
   }
 
   #unreadable(id: string, error: unknown): unknown {

@@ -13,12 +13,12 @@
  */
 import { utf8Encode } from '../../base/index.ts'
 import { invalidArgument } from '../../client/index.ts'
-import { ENTRIES_MAX, type Index } from './layout.ts'
+import { ENTRIES_MAX, type Index, typeOfField } from './layout.ts'
 import { merged, sortedJson, unseen } from './merge.ts'
 import { fieldOf, own } from './record-json.ts'
 import { type Decoder, InputSearch } from './schema-inputs.ts'
 import { childOf, isObject, isSame, jsonOf, NonJson, Output, type Path, typeOf } from './schema-output.ts'
-import { indexedJson, withTimeDigits } from './time-digits.ts'
+import { keepsTimes, withTimeDigits } from './time-digits.ts'
 
 /** Each costs one validation. */
 const HIDDEN_FIELDS_MAX = 200
@@ -165,7 +165,7 @@ export async function indexedForm(
 ): Promise<unknown> {
   const search = new InputSearch(codec, stored, value, 'store')
   const call = migrated === undefined ? 'normalise' : 'update'
-  if (misreadFields(search.output, stored, indexes, call).length === 0) return stored
+  if (misreadFields(search.output, stored, indexes).length === 0) return stored
   // A record that lacks a generated default never reads back.
   const input = (await search.readsBack(stored)) ? undefined : await search.find()
   const form = input === undefined ? stored : merged(stored, input, input, true).result
@@ -203,7 +203,7 @@ export async function toFound(codec: Decoder, stored: unknown, value: unknown): 
 }
 
 /** The indexed fields that are stored differently from how readers see them. */
-function misreadFields({ tree }: Output, record: unknown, indexes: readonly Index[], call: Call): string[] {
+function misreadFields({ tree }: Output, record: unknown, indexes: readonly Index[]): string[] {
   return [...new Set(indexes.flatMap(({ fields }) => fields))].filter((field) => {
     const stored = fieldOf(record, field) ?? undefined
     const seen = field.split('.').reduce(childOf, tree)
@@ -214,14 +214,9 @@ function misreadFields({ tree }: Output, record: unknown, indexes: readonly Inde
     if (stored !== undefined && sample instanceof NonJson && !sample.isFaithful) return false
     // The reader of a long number has seen it rounded.
     if (typeof stored === 'number' && Math.abs(stored) > Number.MAX_SAFE_INTEGER) return false
-    return !isSame(stored, indexedValue(field, stored, seen, indexes, call) ?? seen ?? undefined)
+    const isTime = indexes.every((index) => !index.fields.includes(field) || typeOfField(index, field) === 'time')
+    return !isSame(stored, jsonOf(seen) ?? seen ?? undefined) && !keepsTimes(stored, seen, isTime)
   })
-}
-
-/** A query can ignore the further digits of a time only in the last field of an index that is not unique. */
-function indexedValue(field: string, stored: unknown, seen: unknown, indexes: readonly Index[], call: Call): unknown {
-  const isExact = ({ fields, unique }: Index): boolean => fields.includes(field) && (unique || fields.at(-1) !== field)
-  return call === 'normalise' && indexes.some(isExact) ? jsonOf(seen) : indexedJson(stored, seen)
 }
 
 /** Stands for all elements, if the value is an array. */
@@ -242,11 +237,11 @@ async function indexable(
 ): Promise<unknown> {
   const { output } = search
   let form = input
-  for (const field of misreadFields(output, input, indexes, call)) {
+  for (const field of misreadFields(output, input, indexes)) {
     const path = field.split('.')
     const stored = fieldOf(form, field) ?? undefined
     const seen = path.reduce(childOf, output.tree)
-    const json = indexedValue(field, stored, seen, indexes, call)
+    const json = jsonOf(seen)
     const wanted = json ?? seen ?? undefined
     const isUnchanged = call === 'update' && stored !== undefined && isSame(path.reduce(childOf, before.tree), seen)
     if (isUnchanged && (await isReplaced(search, form, path, wanted))) continue

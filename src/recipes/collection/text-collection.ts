@@ -4,7 +4,7 @@ import { putMany } from './bulk.ts'
 import { Catalog } from './definition.ts'
 import { count, find, list, type Reader, scan } from './queries.ts'
 import type { Query } from './query-range.ts'
-import { recordText } from './record-json.ts'
+import { checkDepth, recordText } from './record-json.ts'
 import { type Decode, Records } from './records.ts'
 import { sourceOf } from './sources.ts'
 import type { MaintenanceOptions, Page, RecordTtl, StoredRecord } from './types.ts'
@@ -90,6 +90,7 @@ export class TextCollection {
 }
 
 function encode(text: string): { readonly next: Write['next']; readonly chars: number } {
+  checkDepth(text)
   try {
     JSON.parse(text)
   } catch {

@@ -1,9 +1,9 @@
 /**
  * Other languages write times with microseconds, of which a reader that gets a `Date` sees only the milliseconds. A write
- * keeps those digits unless its caller changes the time. In an indexed field, they follow the JSON of the `Date`, so that
- * all times of one millisecond have the same prefix.
+ * keeps those digits unless its caller changes the time.
  */
 import { invalidArgument } from '../../client/index.ts'
+import { instantOf } from './field-types.ts'
 import { isJsonObject, mapFields } from './record-json.ts'
 import { childOf, isSame, jsonOf, NonJson } from './schema-output.ts'
 
@@ -16,18 +16,18 @@ function unseenDigits(stored: unknown, seen: unknown): string | undefined {
   return digits !== undefined && new Date(stored).toJSON() === seen.json ? digits : undefined
 }
 
-/** The JSON of an indexed field as readers see it, with the digits of the stored times. */
-export function indexedJson(stored: unknown, seen: unknown): unknown {
-  if (Array.isArray(stored) && Array.isArray(seen)) {
-    // The schema may sort the elements.
-    const left = seen.some((element) => element instanceof NonJson) ? [...stored] : []
-    return seen.map((element) => {
-      const i = left.findIndex((each) => new Date(each).toJSON() === jsonOf(element))
-      return indexedJson(i < 0 ? undefined : left.splice(i, 1)[0], element)
-    })
-  }
-  const digits = unseenDigits(stored, seen)
-  return digits === undefined ? jsonOf(seen) : String(jsonOf(seen)).replace('Z', `${digits}Z`)
+/**
+ * Whether readers see the stored times of an indexed field, and their text must stay: it has further digits, or every index
+ * of the field declares a time, and accepts it. The schema may sort the elements of an array.
+ */
+export function keepsTimes(stored: unknown, seen: unknown, isDeclared: boolean): boolean {
+  const texts = [stored].flat().filter((each) => each !== null)
+  const isFine = texts.some((text) => typeof text === 'string' && FINE_TIME.test(text))
+  if (!isFine && !(isDeclared && texts.every((text) => instantOf(text) !== undefined))) return false
+  const times = [seen].flat().filter((each) => each !== null)
+  if (!times.every((time) => time instanceof NonJson && time.isTime)) return false
+  const msOf = (all: unknown[]): Set<number> => new Set(all.map((each) => new Date(jsonOf(each) as string).getTime()))
+  return msOf(texts).symmetricDifference(msOf(times)).size === 0
 }
 
 /** A value that an output has as a time. */

@@ -1,11 +1,20 @@
 /** The public types of `Collection`. */
 import type { Lock, RequestOptions, Schema, WatchEvent, WatchOptions } from '../../client/index.ts'
 
-/** The value of an indexed field in a query. A `Date` stands for its ISO string. */
+/** The value of an indexed field in a query. */
 export type FieldValue = boolean | number | string | Date
 
+/** The type of an indexed field. A `time` sorts by its instant, however it is spelt. */
+export type FieldType = 'time' | 'number' | 'string' | 'boolean'
+
+/** MongoDB's Extended JSON, which a field with a type accepts. */
+type WrappedTime = { readonly $date: unknown }
+type WrappedNumber =
+  { readonly $numberInt: string } | { readonly $numberLong: string } | { readonly $numberDouble: string }
+type Indexable = FieldValue | WrappedTime | WrappedNumber
+
 /** The dotted paths to the fields of `Value` that can be indexed. Paths below five levels are not checked. */
-export type FieldPath<Value, Depth extends readonly unknown[] = [], Leaf = FieldValue> = unknown extends Value
+export type FieldPath<Value, Depth extends readonly unknown[] = [], Leaf = Indexable> = unknown extends Value
   ? string
   : Depth['length'] extends 5
     ? string
@@ -34,8 +43,11 @@ type ValuesOf<Field> = unknown extends Field
   : Field extends readonly (infer Element)[]
     ? unknown extends Element
       ? FieldValue
-      : Extract<Element, FieldValue>
-    : Extract<Field, FieldValue>
+      : Unwrapped<Element>
+    : Unwrapped<Field>
+
+type Unwrapped<Field> =
+  Extract<Field, Indexable> | (Field extends WrappedTime ? Date : Field extends WrappedNumber ? number : never)
 
 type At<Value, Path extends string> = unknown extends Value
   ? FieldValue
@@ -62,11 +74,13 @@ export interface IndexDefinition<Value = unknown> {
   readonly ignoreCase?: boolean
   /** The values with which missing fields are indexed. They do not apply to `null`, and do not change what readers get. */
   readonly defaults?: { readonly [field: string]: boolean | number | string }
+  /** The types of some fields. A write or a query with a value of another type is rejected. */
+  readonly types?: { readonly [field: string]: FieldType }
 }
 
 /** An index in which one field of a record can be an array. The record has an entry for each distinct element. */
 export interface MultiEntryIndexDefinition<Value = unknown> extends Omit<IndexDefinition, 'fields'> {
-  readonly fields: readonly FieldPath<Value, [], FieldValue | readonly (FieldValue | null)[]>[]
+  readonly fields: readonly FieldPath<Value, [], Indexable | readonly (Indexable | null)[]>[]
   readonly multiEntry: boolean
 }
 
@@ -237,7 +251,10 @@ export interface Duplicate {
   readonly ids: readonly string[]
 }
 
-/** A record that fails the schema, is not stored as the schema reads it, or cannot have its entries. */
+/**
+ * A record that fails the schema, is not stored as the schema reads it, cannot have its entries, or is the first with another
+ * spelling of a time in a field without a type.
+ */
 export interface InvalidRecord {
   /** Absent if the problem does not concern an index. */
   readonly index?: string

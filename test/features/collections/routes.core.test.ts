@@ -42,6 +42,23 @@ async function start(t: TestContext, ...tokens: { name: string; role: string; pr
   return { db, users, send, call, callText, assertClean }
 }
 
+test('the routes apply the stored types, and reject a value that a field cannot match', async (t) => {
+  const { db, call, callText } = await start(t)
+  const indexes = { at: { fields: ['at'], types: { at: 'time' } } } as const
+  await new Collection(db.namespace('shop/'), 'users', { indexes }).build()
+  const times = ['2027-03-03 10:00:00.25+00', { $date: '2027-03-03T10:00:00.2Z' }, '2027-03-03T12:00:00+02:00']
+  for (const [i, at] of times.entries()) await call('put', { id: `u${i}`, value: { ...user(i), at } })
+  assert.deepEqual(idsOf((await call('list', { index: 'at', to: '2027-03-03T10:00:00.25Z' })).json), ['u2', 'u1'])
+  for (const { status, json } of [
+    await call('put', { id: 'ms', value: { at: 1 } }),
+    await call('count', { index: 'at', from: 1 }),
+    await call('count', { index: 'city', where: { city: 'Oslo' }, to: '1' }),
+    await call('count', { index: 'at', from: `2027-03-03T10:00:00.${'0'.repeat(40_000)}1Z` }),
+    await callText('put', `"id":"deep","value":{"a":${'['.repeat(400_000)}${']'.repeat(400_000)}}`),
+  ])
+    assert.deepEqual([status, json.code], [400, 'INVALID_ARGUMENT'])
+})
+
 test('writes maintain the stored indexes, and queries use them', async (t) => {
   const { users, call, assertClean } = await start(t)
   for (let i = 0; i < 5; i++)

@@ -134,7 +134,7 @@ collectionTest('a definition that is malformed or newer stops writes', async ({ 
   for (const definition of [
     '{',
     '{"format":1,"indexes":[{}],"dropped":[]}',
-    '{"format":3,"indexes":[],"dropped":[]}',
+    '{"format":4,"indexes":[],"dropped":[]}',
   ]) {
     await db.put('users/_ix/definition', definition)
     await assert.rejects(users.put('a', user('b')), { code: 'INVALID_VALUE' })

@@ -7,7 +7,7 @@ import { Collection, type CollectionReader, type CollectionTx } from '../../../s
 import { scaled } from '../../support/scale.ts'
 import { TEST_SEED } from '../../support/seed.ts'
 import { allPages, assertClean, collectionTest } from './fixture.ts'
-import { compareTuples, type Fields, type Selection, select, tuplesOf } from './model.ts'
+import { compareTuples, type Fields, hasForeignType, type Selection, select, TYPED_VALUES, tuplesOf } from './model.ts'
 
 const INDEXES: Record<string, Selection & { unique?: boolean; multiEntry?: boolean }> = {
   a: { fields: ['a'], unique: true },
@@ -17,7 +17,11 @@ const INDEXES: Record<string, Selection & { unique?: boolean; multiEntry?: boole
   bt: { fields: ['b', 't'], multiEntry: true, defaults: { b: 'A' } },
   tc: { fields: ['t', 'c'], multiEntry: true, ignoreCase: true },
   u: { fields: ['u'], unique: true, multiEntry: true, ignoreCase: true },
+  timeNumber: { fields: ['time', 'number'], unique: true, types: { time: 'time', number: 'number' } },
+  times: { fields: ['boolean', 'times', 'b'], multiEntry: true, types: { boolean: 'boolean', times: 'time' } },
+  numberString: { fields: ['number', 'string'], types: { number: 'number', string: 'string' } },
 }
+const TYPES: Selection['types'] = Object.assign({}, ...Object.values(INDEXES).map(({ types }) => types))
 const IDS = ['a', 'a!', 'a/b', 'a\0', 'b', '#', '~', 'é', '\uffff', '😀']
 const VALUES = [false, true, -1, 0, 2.5, 10, '', 'a', 'a!', 'a!sa', '\uffff', '😀']
 const ELEMENTS = [...VALUES, 'A', 'A!', 'É', 'é', null]
@@ -127,7 +131,7 @@ class Run {
       await this.#db.transact(async (tx) => {
         draft = new Map(this.#records)
         for (let left = this.#random.between(1, 6); left > 0; left--)
-          await (this.#random.chance(700) ? this.#write(things.in(tx), draft) : this.#query(things.in(tx), draft))
+          await (this.#random.chance(700) ? this.#write(things.in(tx), draft) : this.#query(things.in(tx), draft, true))
         if (this.#random.chance(200)) throw rollback
       })
       this.#records = draft
@@ -136,25 +140,40 @@ class Run {
     }
   }
 
-  async #query(things: CollectionReader<unknown>, records: Records): Promise<void> {
+  async #query(things: CollectionReader<unknown>, records: Records, isTransaction = false): Promise<void> {
     const index = this.#pick([undefined, ...Object.keys(INDEXES)])
     const definition = INDEXES[index ?? ''] ?? { fields: [] }
     const { fields, unique = false } = definition
     const sample = this.#random.pick([...records.values()])
     const fixed = fields
       .slice(0, this.#random.between(0, fields.length))
-      .map((name) => [sample?.[name]].flat()[0] ?? this.#pick(VALUES))
+      .map((name) => [sample?.[name]].flat()[0] ?? this.#valueOf(name))
     const where = Object.fromEntries(fixed.map((value, i) => [fields[i], value]))
     const isBounded = index === undefined || fixed.length < fields.length
+    const next = fields[fixed.length]
     const bound = () =>
-      isBounded && this.#random.chance(300) ? this.#pick(index === undefined ? IDS : VALUES) : undefined
+      !isBounded || !this.#random.chance(300) ? undefined : next === undefined ? this.#pick(IDS) : this.#valueOf(next)
     const bounds =
-      isBounded && this.#random.chance(250) ? { startsWith: this.#pick(STARTS) } : { from: bound(), to: bound() }
+      isBounded && !TYPES?.[next ?? ''] && this.#random.chance(250)
+        ? { startsWith: this.#pick(STARTS) }
+        : { from: bound(), to: bound() }
     const range = { ...bounds, reverse: this.#random.chance(500) }
     const limit = this.#random.between(2, 5)
     const query = { ...(index !== undefined && { index, where }), ...range }
     const expected = select(records, { ...definition, fixed, ...range })
-    const pages = await allPages((cursor) => things.list({ ...query, limit, cursor } as never))
+    const pages = await allPages((cursor) => things.list({ ...query, limit, cursor } as never)).catch((error) => {
+      assert.match(error.message, /but the field \w+ of the index \w+ holds/)
+    })
+    const isForeign = hasForeignType(records, { ...definition, fixed, ...range })
+    if (pages === undefined) {
+      // An index may have only stale entries, of any type.
+      const isEmpty = select(records, definition).length === 0
+      assert(isForeign || (isEmpty && this.#hasStaleEntries), JSON.stringify(query))
+      this.outcomes.add('rejected')
+      return
+    }
+    // A transaction takes a committed entry as proof too.
+    assert(!isForeign || this.#hasStaleEntries || isTransaction, JSON.stringify(query))
     assert.deepEqual(
       pages.flatMap(({ items }) => items),
       expected,
@@ -203,12 +222,22 @@ class Run {
   #fields(perMille: number): Fields {
     const elements = (most: number) => Array.from({ length: this.#random.below(most + 1) }, () => this.#pick(ELEMENTS))
     const valueFor = (name: string): Fields[string] => {
+      if (name === 'times') return Array.from({ length: this.#random.below(4) }, () => this.#valueOf(name))
+      if (TYPES?.[name]) return this.#random.chance(100) ? null : this.#valueOf(name)
       if (name !== 't' && name !== 'u') return this.#pick([null, ...(name === 'a' ? VALUES : VALUES.slice(5, 9))])
       return this.#random.chance(200) ? this.#pick(ELEMENTS) : elements(name === 't' ? 5 : 2)
     }
     return Object.fromEntries(
-      this.#random.sample(['a', 'b', 'c', 'd', 't', 'u'], perMille).map((name) => [name, valueFor(name)]),
+      this.#random
+        .sample(['a', 'b', 'c', 'd', 't', 'u', ...Object.keys(TYPES ?? {})], perMille)
+        .map((name) => [name, valueFor(name)]),
     )
+  }
+
+  /** The model looks a wrapped value up, and otherwise treats it as a scalar. */
+  #valueOf(field: string): (typeof VALUES)[number] {
+    const type = TYPES?.[field]
+    return type ? (this.#pick(TYPED_VALUES[type]).json as string) : this.#pick(VALUES)
   }
 
   #pick<T>(values: readonly T[]): T {
@@ -231,5 +260,5 @@ collectionTest('a collection answers as its model does', async ({ db }) => {
     `${kind} ok`,
     `${kind} unique-violation`,
   ])
-  assert.deepEqual(run.outcomes, new Set([...writes, 'create record-exists', 'del ok', 'paged']))
+  assert.deepEqual(run.outcomes, new Set([...writes, 'create record-exists', 'del ok', 'paged', 'rejected']))
 })

@@ -4,108 +4,166 @@ import { z } from 'zod'
 import { Collection } from '../../../src/recipes/index.ts'
 import { assertClean, collectionTest, INVALID, idsOf } from './fixture.ts'
 
-collectionTest('a time in a query takes the stored form, or is refused', async ({ db }) => {
-  const schema = z.object({ at: z.coerce.date(), day: z.iso.date(), ms: z.number() })
-  const indexes = { at: { fields: ['at'], unique: true }, day: { fields: ['day'] }, ms: { fields: ['ms'] } } as const
-  const events = new Collection(db, 'events', { schema, indexes })
-  for (const hour of ['09', '10', '11'])
-    await events.put(hour, { at: `2027-03-03T${hour}:00:00Z`, day: '2027-03-03', ms: 1 })
-  const ten = new Date('2027-03-03T10:00:00Z')
-  for (const time of [
-    ten,
-    ten.getTime(),
-    '2027-03-03T10:00:00Z',
-    '2027-03-03T12:00:00+02:00',
-    '2027-03-03 10:00:00+00',
-    ten.toUTCString(),
-  ]) {
-    assert.deepEqual(idsOf(await events.list({ index: 'at', from: time })), ['10', '11'])
-    assert.equal(await events.count({ index: 'at', to: time }), 1)
-    assert.equal((await events.find('at', { at: time }))?.id, '10')
-  }
-  assert.deepEqual(idsOf(await new Collection(db, 'events').list({ index: 'at', from: '2027-03-03T10:00:00Z' })), [
-    '10',
-    '11',
-  ])
-  await assert.rejects(events.list({ index: 'day', from: ten }), { ...INVALID, message: /holds days/ })
-  await assert.rejects(events.list({ index: 'ms', from: ten as never }), { ...INVALID, message: /holds numbers/ })
-  assert.equal(await events.count({ index: 'day', where: { day: '2027-03-03' } }), 3)
-})
+const TEN = new Date('2027-03-03T10:00:00Z')
+const MISSPELT = { ...INVALID, hint: /declares the types {"at":"time"}/ }
+const AT = { at: { fields: ['at'] } } as const
 
-collectionTest('a time in UTC is matched however it is spelt', async ({ db }) => {
-  const spellings = [':00Z', ':00.000Z', ':00+00:00', ':00.000000+00:00']
-  const ten = new Date('2027-03-03T10:00:00Z')
-  for (const [i, spelling] of spellings.entries()) {
-    const events = new Collection(db, `events${i}`, { indexes: { at: { fields: ['at'], defaults: { at: 0 } } } })
-    await events.putMany([
-      ['none', {}],
-      ...['09', '10', '11'].map((hour) => [hour, { at: `2027-03-03T${hour}:00${spelling}` }] as const),
-    ])
+/** Records with the ids 09, 10 and 11, whose `at` is that hour. */
+function hours(spell: (hour: string) => unknown): (readonly [string, { at: unknown }])[] {
+  return ['09', '10', '11'].map((hour) => [hour, { at: spell(hour) }])
+}
+
+collectionTest('a field that holds the JSON of a Date is queried with dates and ISO text', async ({ db }) => {
+  for (const ignoreCase of [false, true]) {
+    const indexes = { at: { fields: ['at'], unique: true, ignoreCase } } as const
+    const events = new Collection(db, `events${ignoreCase}`, { indexes })
+    await events.putMany(hours((hour) => new Date(`2027-03-03T${hour}:00:00Z`)))
     const ids = async (query: object) => idsOf(await events.list({ index: 'at', ...query }))
-    for (const at of [ten, '2027-03-03T12:00:00+02:00', ...spellings.map((each) => `2027-03-03T10:00${each}`)])
-      assert.deepEqual(
-        [await ids({ where: { at } }), await ids({ from: at }), await ids({ to: at })],
-        [['10'], ['10', '11'], ['none', '09']],
-        `${spelling} ${at}`,
-      )
-    assert.deepEqual(await ids({ from: new Date(ten.getTime() + 500) }), ['11'])
-    for (const to of [new Date('9999-12-31T23:59:59.999Z'), new Date(8e15), '2027-03-03 11:30'])
-      assert.deepEqual(await ids({ from: ten, to }), ['10', '11'])
+    for (const at of [TEN, '2027-03-03T10:00:00Z', '2027-03-03T12:00+02:00', '2027-03-03 10:00:00.000000+00']) {
+      assert.deepEqual([await ids({ from: at }), await ids({ to: at })], [['10', '11'], ['09']])
+      assert.equal((await events.find('at', { at }))?.id, '10')
+      const { cursor } = await events.list({ index: 'at', from: at, limit: 1 })
+      assert.deepEqual(idsOf(await new Collection(db, `events${ignoreCase}`).list({ index: 'at', from: at, cursor })), [
+        '11',
+      ])
+    }
+    assert.deepEqual(await ids({ from: '2027-03-03T10:00:00.000001Z' }), ['11'])
+    for (const to of [new Date(8e15), '9999-12-31T23:59:59.999999Z', '2027-03-03T11:30', '2027-03-04', '2028'])
+      assert.deepEqual(await ids({ from: TEN, to }), ['10', '11'])
+    for (const from of [TEN.toUTCString(), String(TEN), '2027-03-03 10:00', '2027-03-03T12:00:00 02:00'])
+      await assert.rejects(ids({ from }), MISSPELT, from)
+    await assert.rejects(ids({ where: { at: '2027-03-03' } }), MISSPELT)
     const other = '2027-03-03T10:30:00.5Z'
     await events.put('other', { at: other })
-    assert.deepEqual(await ids({ where: { at: other } }), ['other'])
+    assert.equal((await events.find('at', { at: other }))?.id, 'other')
   }
+})
+
+collectionTest('any other time must be spelt as the stored ones are', async ({ db }) => {
+  const spellings = ['T10:00:00Z', 'T10:00:00+00:00', 'T10:00:00+01:00', ' 10:00:00+00']
+  for (const [i, spelling] of spellings.entries()) {
+    const indexes = { at: { fields: ['at'], unique: true, defaults: { at: 0 } } } as const
+    const events = new Collection(db, `events${i}`, { indexes })
+    await events.putMany([['none', {}], ...hours((hour) => `2027-03-03${spelling.replace('10', hour)}`)])
+    const ids = async (query: object) => idsOf(await events.list({ index: 'at', ...query }))
+    const at = `2027-03-03${spelling}`
+    assert.deepEqual(
+      [await ids({ where: { at } }), await ids({ from: at }), await ids({ to: at })],
+      [['10'], ['10', '11'], ['none', '09']],
+    )
+    const padded = at.replace(':00:00', ':00:00.000000')
+    for (const other of [TEN, padded, ...spellings.toSpliced(i, 1).map((each) => `2027-03-03${each}`)]) {
+      for (const query of [{ where: { at: other } }, { from: other }, { to: other }])
+        await assert.rejects(ids(query), MISSPELT, `${at} ${JSON.stringify(query)}`)
+      await assert.rejects(events.find('at', { at: other }), MISSPELT)
+    }
+  }
+  const days = new Collection(db, 'days', { indexes: AT })
+  await days.put('1', { at: '2027-03-03' })
+  await assert.rejects(days.list({ index: 'at', from: TEN }), { ...INVALID, message: /holds days/ })
+  assert.equal(await days.count({ index: 'at', where: { at: '2027-03-03' } }), 1)
+})
+
+collectionTest('a query follows a migration of the times by another process', async ({ db, spawn }) => {
+  const events = new Collection(db, 'events', { indexes: AT })
+  await events.putMany(hours((hour) => `2027-03-03 ${hour}:00:00.25+00`))
+  const other = new Collection(spawn().db, 'events')
+  const counts = async () => [
+    await events.count({ index: 'at', from: '2027-03-03 10:00:00+00' }),
+    await events.count({ index: 'at', where: { at: '2027-03-03 10:00:00.25+00' } }),
+  ]
+  assert.deepEqual(await counts(), [2, 1])
+  await other.migrate(({ at }) => ({ at: new Date(at) }))
+  assert.deepEqual(await counts(), [2, 1])
+  await other.migrate(({ at }) => ({ at: at.replace('T', ' ').replace('0Z', '+00') }))
+  assert.deepEqual(await counts(), [2, 1])
+})
+
+collectionTest('a field of dates costs a probe only for the first text', async ({ db, spawn }) => {
+  await new Collection(db, 'events', { indexes: AT }).putMany(hours((hour) => new Date(`2027-03-03T${hour}:00Z`)))
+  const process = spawn()
+  const events = new Collection(process.db, 'events', { indexes: AT })
+  await events.list({ index: 'at' })
+  const trips = []
+  for (const from of [TEN, '2027-03-03T10:00:00Z', '2027-03-03T11:00:00+01:00'])
+    trips.push(await process.roundTrips(() => events.list({ index: 'at', from })))
+  assert.deepEqual(trips, [1, 2, 1])
+})
+
+collectionTest('check reports the times of a field without a type that can sort wrongly', async ({ db }) => {
+  const indexes = { ...AT, pg: { fields: ['pg'] }, typed: { fields: ['at'], types: { at: 'time' } } } as const
+  const events = new Collection(db, 'events', { indexes })
+  const fractions = ['', '.2', '.25', '.3']
+  await events.putMany(
+    fractions.map((f, i) => [`${i}`, { at: `2027-03-03T10:00:00${f}Z`, pg: `2027-03-03 10:00:00${f}+00` }] as const),
+  )
+  const { invalid } = await events.check()
+  assert.deepEqual(
+    invalid.map(({ index, id }) => `${index} ${id}`),
+    ['at 1', 'at 2'],
+  )
+  await assert.rejects(events.list({ index: 'at', where: { at: TEN } }), MISSPELT)
+  assert.deepEqual(idsOf(await events.list({ index: 'typed' })), ['0', '1', '2', '3'])
+  assert.deepEqual(idsOf(await events.list({ index: 'typed', where: { at: TEN } })), ['0'])
+  await events.dropIndex('at')
+  await assertClean(new Collection(db, 'events'))
 })
 
 const EVENT = z.object({ at: z.coerce.date(), n: z.number().optional() })
-const AT = { at: { fields: ['at'] } } as const
 
 collectionTest('a write keeps the microseconds of an indexed time that it does not change', async ({ db }) => {
-  const events = new Collection(db, 'events', { schema: EVENT, indexes: AT })
-  await events.build()
-  const writes = [
-    () => events.update('1', (old) => ({ ...old, n: 1 })),
-    () => events.migrate((old) => ({ ...old, n: 1 })),
-    () => events.migrate(),
-  ]
-  for (const write of writes) {
-    await db.json().put('events/id/1', { at: '2027-03-03T12:00:00.123456+02:00', n: 0 })
-    await write()
-    assert.match(String(await db.text().get('events/id/1')), /^{"at":"2027-03-03T10:00:00.123456Z"/)
-    await assertClean(events)
-  }
-  await events.update('1', ({ at }) => ({ at: new Date(at.getTime() + 1) }))
-  assert.deepEqual(await db.json().get('events/id/1'), { at: '2027-03-03T10:00:00.124Z' })
-})
-
-collectionTest('a query treats the times of one millisecond as its reader does', async ({ db }) => {
-  const fractions = ['122999', '123', '123456', '124', '124001']
-  // The first record decides how a query is converted.
-  for (const first of ['000', '000001']) {
-    const all = [first, ...fractions].map((id) => [id, { at: `2027-03-03T10:00:00.${id}Z` }] as const)
-    await new Collection(db, `events${first}`, { indexes: AT }).putMany(all)
-    const events = new Collection(db, `events${first}`, { schema: EVENT, indexes: AT })
-    await assertClean(events)
-    const [at, next] = [new Date('2027-03-03T10:00:00.123Z'), new Date('2027-03-03T10:00:00.124Z')]
-    assert.deepEqual(idsOf(await events.list({ index: 'at', where: { at } })).sort(), ['123', '123456'])
-    assert.deepEqual(idsOf(await events.list({ index: 'at', from: at, to: next })).sort(), ['123', '123456'])
-    assert.equal(await events.count({ index: 'at', to: at }), 2)
-    const { cursor } = await events.list({ index: 'at', where: { at }, limit: 1 })
-    assert.deepEqual(idsOf(await events.list({ index: 'at', where: { at }, cursor })), ['123'])
-  }
-})
-
-collectionTest('only migrate cuts the microseconds where a query needs the exact time', async ({ db }) => {
-  for (const [i, index] of [{ fields: ['at'], unique: true } as const, { fields: ['at', 'n'] } as const].entries()) {
-    await db.json().put(`events${i}/id/1`, { at: '2027-03-03T10:00:00.123456Z', n: 1 })
+  const at = '2027-03-03T12:00:00.123456+02:00'
+  for (const [i, index] of ([AT.at, { fields: ['at', 'n'], unique: true }] as const).entries()) {
     const events = new Collection(db, `events${i}`, { schema: EVENT, indexes: { index } })
-    await events.update('1', (old) => ({ ...old, n: 2 }))
-    assert.deepEqual(await db.json().get(`events${i}/id/1`), { at: '2027-03-03T10:00:00.123456Z', n: 2 })
-    await assert.rejects(events.build(), { reason: 'invalid-record', message: /migrate\(\)/ })
+    await events.build()
+    const writes = [
+      () => events.update('1', (old) => ({ ...old, n: 1 })),
+      () => events.migrate((old) => ({ ...old, n: 1 })),
+      () => events.migrate(),
+    ]
+    for (const write of writes) {
+      await new Collection(db, `events${i}`).put('1', { at, n: 0 })
+      await write()
+      assert.partialDeepStrictEqual(await db.json().get(`events${i}/id/1`), { at })
+      await assertClean(events)
+    }
+    await events.update('1', (old) => ({ at: new Date(old.at.getTime() + 1) }))
+    assert.deepEqual(await db.json().get(`events${i}/id/1`), { at: '2027-03-03T10:00:00.124Z' })
+  }
+})
+
+collectionTest(
+  'a declared time keeps any spelling that it accepts, and a schema corrects the others',
+  async ({ db }) => {
+    const [text, ms] = ['2027-03-03 12:00:00+02', TEN.getTime() + 1]
+    await new Collection(db, 'events').putMany([
+      ['text', { at: text }],
+      ['ms', { at: ms }],
+    ])
+    const events = new Collection(db, 'events', {
+      schema: EVENT,
+      indexes: { at: { fields: ['at'], types: { at: 'time' } } },
+    })
+    await assert.rejects(events.build(), { reason: 'invalid-record', message: /\["ms"/ })
     assert.equal(await events.migrate(), 1)
     await events.build()
-    assert.equal(await events.count({ index: 'index', where: { at: new Date('2027-03-03T10:00:00.123Z') } }), 1)
-  }
+    await events.update('text', (old) => ({ ...old, n: 1 }))
+    assert.deepEqual(await db.json().getMany(['events/id/text', 'events/id/ms']), [
+      { at: text, n: 1 },
+      { at: new Date(ms).toJSON() },
+    ])
+    assert.deepEqual(idsOf(await events.list({ index: 'at', from: TEN })), ['text', 'ms'])
+    await assertClean(events)
+  },
+)
+
+collectionTest('a Date bounds the times in UTC that have further digits', async ({ db }) => {
+  const events = new Collection(db, 'events', { indexes: AT })
+  await events.putMany(
+    ['122999', '123', '123456', '124', '124001'].map((id) => [id, { at: `2027-03-03T10:00:00.${id}Z` }] as const),
+  )
+  const [from, to] = [new Date('2027-03-03T10:00:00.123Z'), new Date('2027-03-03T10:00:00.124Z')]
+  assert.deepEqual(idsOf(await events.list({ index: 'at', from, to })).sort(), ['123', '123456'])
 })
 
 collectionTest('an element that is changed or moved keeps the microseconds of its times', async ({ db }) => {
@@ -138,14 +196,14 @@ collectionTest('an indexed array of times keeps its microseconds when the schema
   const at = ['10:00:00.123456Z', '10:00:00.123456Z', '11:00:00.654321Z'].map((time) => `2027-03-03T${time}`)
   await db.json().put('events/id/1', { at: at.toReversed() })
   await events.update('1', (old) => old)
-  assert.deepEqual(await db.json().get('events/id/1'), { at })
+  assert.deepEqual(await db.json().get('events/id/1'), { at: at.toReversed() })
 })
 
 collectionTest('the spelling of a time does not fail the build of a ready index', async ({ db }) => {
   const schema = z.object({ team: z.string().toLowerCase(), at: z.coerce.date().default(() => new Date(0)) })
   const events = new Collection(db, 'events', { schema, indexes: { at: { fields: ['team', 'at'] } } })
   await events.build()
-  await new Collection(db, 'events').put('1', { team: 'red', at: '2027-03-03T10:00:00.123456+00:00' })
+  await new Collection(db, 'events').put('1', { team: 'red', at: '2027-03-03T10:00:00.123+00:00' })
   await events.build()
   assert.equal((await events.check()).invalid.length, 1)
 })

@@ -26,6 +26,7 @@ interface Index {
   readonly multiEntry?: true
   readonly ignoreCase?: true
   readonly defaults?: object
+  readonly types?: object
   readonly generation: string
   readonly ready: boolean
   /** The number of records that a build has passed. */
@@ -215,12 +216,13 @@ function isIndex(value: Partial<Index> | null): value is Index {
   )
 }
 
-function optionsText({ unique, multiEntry, ignoreCase, defaults }: Index): string {
+function optionsText({ unique, multiEntry, ignoreCase, defaults, types }: Index): string {
   const options = [
     unique && 'unique',
     multiEntry && 'multi-entry',
     ignoreCase && 'ignores case',
     defaults && `defaults ${JSON.stringify(defaults)}`,
+    types && `types ${JSON.stringify(types)}`,
   ]
   return visible(options.filter(Boolean).join(', '))
 }

@@ -1,0 +1,84 @@
+/** The types that an index can declare for its fields, and the JSON values that each accepts. */
+import { isDate } from '../../base/index.ts'
+import { isJsonObject } from './record-json.ts'
+import type { FieldType } from './types.ts'
+
+/** Completes "must be". */
+export const FIELD_TYPES: Readonly<Record<FieldType, string>> = {
+  time: "a time with a zone and at most nine fractional digits, such as '2027-01-31T12:00:00Z'",
+  number: 'a number that a double can hold',
+  string: 'a string',
+  boolean: 'true or false',
+}
+
+/** The members in which MongoDB's Extended JSON wraps a value. */
+const WRAPPERS = new Map<string, FieldType>([
+  ['$date', 'time'],
+  ['$numberInt', 'number'],
+  ['$numberLong', 'number'],
+  ['$numberDouble', 'number'],
+])
+
+/** RFC 3339, with the years of `Date`, the offsets of PostgreSQL, and the omitted seconds of Java. */
+const TIME =
+  /^(\d{4}|[+-]\d{6})-(\d\d)-(\d\d)[T ]([01]\d|2[0-3]):([0-5]\d)(?::([0-5]\d|60)(?:\.(\d{1,9}))?)?(?:Z|([+-])([01]\d|2[0-3])(?::?([0-5]\d)(?::([0-5]\d))?)?)$/i
+const INTEGER = /^-?\d{1,19}$/
+const DOUBLE = /^-?(?:Infinity|\d+(?:\.\d+)?(?:e[+-]?\d+)?)$/i
+
+export interface Instant {
+  /** Since 1970, rounded down. */
+  readonly seconds: number
+  readonly nanoseconds: number
+}
+
+/** The type that reads a wrapper with this member. */
+export function typeOfWrapper(member: string | undefined): FieldType | undefined {
+  return WRAPPERS.get(member ?? '')
+}
+
+/** Returns undefined unless the value is a time. A leap second counts as the following second. */
+export function instantOf(value: unknown): Instant | undefined {
+  if (typeof value === 'string') return parseTime(value)
+  if (isDate(value)) return fromMs(value.getTime())
+  const [member, wrapped] = onlyMember(value)
+  if (member !== '$date') return undefined
+  return typeof wrapped === 'string' ? parseTime(wrapped) : fromMs(numberOf(wrapped) ?? Number.NaN)
+}
+
+/** Returns undefined unless the value is a number that a double holds. */
+export function numberOf(value: unknown): number | undefined {
+  if (typeof value === 'number') return Number.isNaN(value) ? undefined : value
+  const [member, text] = onlyMember(value)
+  if (typeOfWrapper(member) !== 'number' || typeof text !== 'string') return undefined
+  const number = Number(text)
+  const isHeld = member === '$numberDouble' ? DOUBLE.test(text) : INTEGER.test(text) && BigInt(number) === BigInt(text)
+  return isHeld && !Number.isNaN(number) ? number : undefined
+}
+
+function onlyMember(value: unknown): readonly [name?: string, value?: unknown] {
+  const [first = [], second] = isJsonObject(value) ? Object.entries(value) : []
+  return second === undefined ? first : []
+}
+
+function fromMs(ms: number): Instant | undefined {
+  if (new Date(ms).getTime() !== ms) return undefined
+  const seconds = Math.floor(ms / 1000)
+  return { seconds, nanoseconds: (ms - seconds * 1000) * 1e6 }
+}
+
+function parseTime(text: string): Instant | undefined {
+  const [, year, month, day, hours, minutes, seconds, fraction = '', sign, ...offset] = TIME.exec(text) ?? []
+  // Unlike `Date.UTC`, this keeps the years below 100.
+  const date = new Date(0)
+  date.setUTCFullYear(Number(year), Number(month) - 1, Number(day))
+  if (date.getUTCMonth() !== Number(month) - 1) return undefined
+  return {
+    seconds:
+      date.getTime() / 1000 + toSeconds(hours, minutes, seconds) - toSeconds(...offset) * (sign === '-' ? -1 : 1),
+    nanoseconds: Number(fraction.padEnd(9, '0')),
+  }
+}
+
+function toSeconds(hours = '0', minutes = '0', seconds = '0'): number {
+  return Number(hours) * 3600 + Number(minutes) * 60 + Number(seconds)
+}
