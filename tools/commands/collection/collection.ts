@@ -78,12 +78,12 @@ function addIndexCommands(collection: Command, registry: Registry): void {
     'add-index',
     'add an index to a collection, and build it',
     [
-      'orders customer customerId placedAt',
+      `orders customer customerId placedAt --types '{"placedAt": "time"}'`,
       'users email email --unique --ignore-case',
       'issues label project labels --multi-entry',
       `issues priority priority --defaults '{"priority": 2}'`,
     ],
-    'It creates the collection if necessary. The build works under load, and resumes if the command is run again. If\nrecords are duplicates or cannot be indexed, it lists them, and the exit code is 4.',
+    'It creates the collection if necessary. The build works under load, and resumes if the command is run again. If\nrecords are duplicates or cannot be indexed, it lists them, and the exit code is 4. It warns if no record has a field.',
   )
     .argument('<index>', 'name of the index')
     .argument('<fields...>', 'dotted paths of the fields by which the index sorts, such as address.city')
@@ -91,6 +91,7 @@ function addIndexCommands(collection: Command, registry: Registry): void {
     .option('--multi-entry', 'index each element of a field that is an array')
     .option('--ignore-case', 'compare strings without regard to case')
     .option('--defaults <json>', 'a JSON object with the values under which missing fields are indexed')
+    .option('--types <json>', 'a JSON object with the types of fields: time, number, string or boolean')
     .action(async (text: string, index: string, fields: string[], flags: Flags & IndexFlags, command: Command) => {
       const name = fullNameOf(text, flags)
       const { addIndex } = await import('./indexes.ts')

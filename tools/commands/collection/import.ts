@@ -9,12 +9,13 @@ import type { Key } from '../../../shard-map/index.ts'
 import { LIMITS } from '../../../src/base/index.ts'
 import type { RequestOptions } from '../../../src/client/index.ts'
 import { FlotillaError } from '../../../src/protocol/error-api/index.ts'
-import { RECORDS, TextCollection } from '../../../src/recipes/collection/index.ts'
+import { parseDefinition, RECORDS, TextCollection } from '../../../src/recipes/collection/index.ts'
 import { CliError, displayKey, EXIT, fileError, printable, type Session, write } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
 import { InvalidLineError } from '../../transfer/import/line-file.ts'
 import { idsOf, printSummary, toCliError, withClient } from './connection.ts'
-import { jsonName, writableCollection } from './definitions.ts'
+import { jsonName, requireCollection, writableCollection } from './definitions.ts'
+import { addCommand, dropCommand } from './indexes.ts'
 import { invalidRecord, objectsOf } from './json-objects.ts'
 import { type FileRecord, recordOf } from './record-format.ts'
 
@@ -45,7 +46,9 @@ export async function importRecords(
     await withClient(session, target, undefined, (client, options) => {
       const collection = new TextCollection(client, target.name)
       return eachBatch(session, 'imported', read(), total, async (batch) => {
-        await putBatch(collection, batch, options)
+        await putBatch(collection, batch, options).catch(async (error: unknown) => {
+          throw error instanceof FlotillaError ? await rejection(session, fullName, error, batch) : error
+        })
         records += batch.size
         repeats.add(batch)
       })
@@ -134,19 +137,31 @@ async function putBatch(collection: TextCollection, batch: Batch, options: Reque
         { ...options, ...(ttl !== undefined && { ttl }) },
       ),
     )
-    for (const result of await Promise.allSettled(calls))
-      if (result.status === 'rejected')
-        throw result.reason instanceof FlotillaError ? rejection(result.reason, batch) : result.reason
+    for (const result of await Promise.allSettled(calls)) if (result.status === 'rejected') throw result.reason
   }
 }
 
-/** Names the line of the record that the collection rejected. */
-function rejection(error: FlotillaError, batch: Batch): CliError {
+/** Names the line of the record that the collection rejected, and the remedy. */
+async function rejection(session: Session, fullName: Key, error: FlotillaError, batch: Batch): Promise<CliError> {
   const [id = '', holder] = idsOf(error)
   const record = batch.get(id)
   const place = record === undefined ? '' : `line ${record.line} (record ${record.number}): `
   const other = holder === undefined ? '' : ` (the record ${JSON.stringify(holder)})`
-  return toCliError(error, `${place}${error.message}${other}; the import is incomplete, and can be repeated`)
+  const message = `${place}${error.message}${other}; the import is incomplete`
+  if (error.reason !== 'unique-violation')
+    return toCliError(error, message + (error.retryable || error.outcome === 'unknown' ? ', and can be repeated' : ''))
+  // Records are written one by one, so a value that a later line releases is still taken.
+  const { name, definition } = await requireCollection(session, fullName)
+  const index = parseDefinition(definition, name).indexes.find(
+    (each) => each.name === (error.details as { readonly index?: string }).index,
+  )
+  const next = index && [
+    `${dropCommand(fullName, index.name)}    before the import; stop the other writers first`,
+    `${printable(addCommand(fullName, index))}    after it`,
+  ]
+  const hint =
+    'correct one of the two records, and repeat the import; if a later line changes the other record, repeat it without the index'
+  return new CliError(EXIT.precondition, error.code, printable(message), next, hint, error.reason)
 }
 
 /** A record replaces an earlier one with its id, which loses data if `--id` names the wrong field. */

@@ -1,9 +1,17 @@
 /** `flotilla collection add-index` and `drop-index`. */
 import type { Key } from '../../../shard-map/index.ts'
 import { parseExactJson, parseJson } from '../../../src/base/index.ts'
+import type { Client, RequestOptions } from '../../../src/client/index.ts'
 import { FlotillaError } from '../../../src/protocol/error-api/index.ts'
-import { Collection, type Index } from '../../../src/recipes/collection/index.ts'
-import { CliError, displayKey, EXIT, printable, type Session, shellWord, UsageError } from '../../cli/index.ts'
+import {
+  Collection,
+  fieldOf,
+  type Index,
+  parseRecord,
+  RECORDS,
+  typeOfWrapper,
+} from '../../../src/recipes/collection/index.ts'
+import { CliError, displayKey, EXIT, printable, type Session, shellWord, UsageError, write } from '../../cli/index.ts'
 import { collectionCommand } from '../../transfer/collections/rebuild-warning.ts'
 import { idsOf, printSummary, withClient, withProgress } from './connection.ts'
 import { jsonName, requireCollection, writableCollection } from './definitions.ts'
@@ -13,6 +21,7 @@ export interface IndexFlags {
   readonly multiEntry?: true
   readonly ignoreCase?: true
   readonly defaults?: string
+  readonly types?: string
 }
 
 export async function addIndex(
@@ -20,7 +29,7 @@ export async function addIndex(
   fullName: Key,
   index: string,
   fields: readonly string[],
-  { unique, multiEntry, ignoreCase, defaults }: IndexFlags,
+  { unique, multiEntry, ignoreCase, defaults, types }: IndexFlags,
 ): Promise<void> {
   // Such an index would be built without an error, and stay empty.
   if (fields.some((field) => field.includes(',')))
@@ -30,21 +39,29 @@ export async function addIndex(
     ...(unique && { unique }),
     ...(multiEntry && { multiEntry }),
     ...(ignoreCase && { ignoreCase }),
-    ...(defaults !== undefined && { defaults: parseDefaults(defaults) }),
+    ...(defaults !== undefined && { defaults: parseMap<'defaults'>('--defaults', defaults, '{"priority": 2}') }),
+    ...(types !== undefined && { types: parseMap<'types'>('--types', types, '{"placedAt": "time"}') }),
   }
+  for (const field of fields) if (!Object.hasOwn(declaration.types ?? {}, field)) rejectWrapperPath(field)
   const target = await writableCollection(session, fullName)
-  await withClient(session, target, undefined, async (client, options) => {
+  const absent = await withClient(session, target, undefined, async (client, options) => {
     const collection = new Collection(client, target.name, { indexes: { [index]: declaration } })
     try {
       await withProgress(session, 'indexed', (progress) => collection.build({ ...options, ...progress }))
     } catch (error) {
       throw error instanceof FlotillaError && idsOf(error).length > 0 ? notBuilt(error, fullName, index) : error
     }
+    return await absentFields(client, target.name, fields, options)
   })
+  if (absent.length > 0) {
+    const text = `no record has the field ${absent.map((field) => JSON.stringify(field)).join(' or ')}`
+    const drop = session.suggest(dropCommand(fullName, index))
+    await write(session.context.stderr, `warning: ${printable(text)}; if it is misspelt, run:\n  ${drop}\n`)
+  }
   const subject = `the ${target.isNew ? 'new ' : ''}collection ${displayKey(fullName)}`
   await printSummary(
     session,
-    { ...jsonName(fullName), index, ready: true },
+    { ...jsonName(fullName), index, ready: true, ...(absent.length > 0 && { absentFields: absent }) },
     `the index ${index} of ${subject} is ready`,
   )
 }
@@ -65,10 +82,45 @@ export async function dropIndex(session: Session, fullName: Key, index: string):
 }
 
 /** The collection validates the fields and their values. */
-function parseDefaults(text: string): NonNullable<Index['defaults']> {
+function parseMap<Option extends 'defaults' | 'types'>(
+  flag: `--${Option}`,
+  text: string,
+  example: string,
+): NonNullable<Index[Option]> {
   if (text.trimStart().startsWith('{') && parseJson(text) !== undefined)
-    return parseExactJson(text) as NonNullable<Index['defaults']>
-  throw new UsageError(`--defaults must be a JSON object, such as '{"priority": 2}'`)
+    return parseExactJson(text) as NonNullable<Index[Option]>
+  throw new UsageError(`${flag} must be a JSON object, such as '${example}'`)
+}
+
+/** The text in a wrapper of MongoDB does not sort by its value. */
+function rejectWrapperPath(field: string): void {
+  const names = field.split('.')
+  const at = names.findIndex((name, i) => i > 0 && typeOfWrapper(name) !== undefined)
+  if (at < 0) return
+  const outer = names.slice(0, at).join('.')
+  const types = (path: string, type: unknown): string => `--types ${shellWord(JSON.stringify({ [path]: type }))}`
+  throw new UsageError(
+    printable(
+      `${field} lies in a wrapper of MongoDB, and would sort as text; index the field ${outer} with ` +
+        `${types(outer, typeOfWrapper(names[at]))}, or keep the text with ${types(field, 'string')}`,
+    ),
+  )
+}
+
+/** The fields that no record has, unless there is no record. It reads until it has met each. */
+async function absentFields(
+  client: Client,
+  name: string,
+  fields: readonly string[],
+  options: RequestOptions,
+): Promise<readonly string[]> {
+  let absent: readonly string[] | undefined
+  for await (const { value } of client.scan({ ...options, prefix: name + RECORDS })) {
+    const record = parseRecord(value)
+    absent = (absent ?? fields).filter((field) => fieldOf(record, field) === undefined)
+    if (absent.length === 0) break
+  }
+  return absent ?? []
 }
 
 function notBuilt(error: FlotillaError, fullName: Key, index: string): CliError {
@@ -80,6 +132,28 @@ function notBuilt(error: FlotillaError, fullName: Key, index: string): CliError 
   return new CliError(EXIT.precondition, error.code, printable(error.message), next, hint, error.reason)
 }
 
-function dropCommand(fullName: Key, index: string): string {
-  return `${collectionCommand('drop-index', fullName)} ${shellWord(index)}`
+export function dropCommand(fullName: Key, index: string): string {
+  return `${collectionCommand('drop-index', fullName)} ${operands([index])}`
+}
+
+/** The command that adds a stored index again. */
+export function addCommand(
+  fullName: Key,
+  { name, fields, unique, multiEntry, ignoreCase, defaults, types }: Index,
+): string {
+  return [
+    collectionCommand('add-index', fullName),
+    unique && '--unique',
+    multiEntry && '--multi-entry',
+    ignoreCase && '--ignore-case',
+    defaults && `--defaults ${shellWord(JSON.stringify(defaults))}`,
+    types && `--types ${shellWord(JSON.stringify(types))}`,
+    operands([name, ...fields]),
+  ]
+    .filter(Boolean)
+    .join(' ')
+}
+
+function operands(words: readonly string[]): string {
+  return (words.some((word) => word.startsWith('-')) ? '-- ' : '') + words.map(shellWord).join(' ')
 }

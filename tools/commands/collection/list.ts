@@ -78,12 +78,22 @@ function indexesText({ indexes }: Row): string {
   return indexes.map(indexText).join('; ')
 }
 
-function indexText({ name, fields, unique, multiEntry, ignoreCase, defaults, ready }: Row['indexes'][number]): string {
+function indexText({
+  name,
+  fields,
+  unique,
+  multiEntry,
+  ignoreCase,
+  defaults,
+  types,
+  ready,
+}: Row['indexes'][number]): string {
   const traits = [
     unique && 'unique',
     multiEntry && 'multi-entry',
     ignoreCase && 'ignore-case',
     defaults && `defaults ${JSON.stringify(defaults)}`,
+    types && `types ${JSON.stringify(types)}`,
     !ready && 'not built',
   ]
   return [`${name} (${fields.join(', ')})`, ...traits.filter(Boolean)].join(' ')

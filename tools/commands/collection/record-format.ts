@@ -11,7 +11,9 @@
  * The names differ from `id` and `value`, so that a file of plain records is not mistaken for an export.
  */
 import { isCount, jsonMember, LIMITS, parseJson } from '../../../src/base/index.ts'
+import { DEPTH_MAX, isTooDeep } from '../../../src/recipes/collection/index.ts'
 import { UNPRINTABLE } from '../../cli/printable.ts'
+import { hasTooManyParts, TOO_LARGE } from '../../transfer/import/line-file.ts'
 import { invalidRecord, type JsonObject, type Place } from './json-objects.ts'
 
 export interface TextRecord {
@@ -42,6 +44,7 @@ function jsonEscape(character: string): string {
 
 /** Without `idField`, the object must be an exported line. Throws InvalidLineError. */
 export function recordOf(object: JsonObject, idField: string | undefined): FileRecord {
+  if (hasTooManyParts(object.text)) throw invalidRecord(object, TOO_LARGE)
   const members = parseJson(object.text) as Members | undefined
   if (members === undefined)
     throw invalidRecord(object, 'is not valid JSON; look for NaN, Infinity, a comment or a trailing comma')
@@ -51,8 +54,8 @@ export function recordOf(object: JsonObject, idField: string | undefined): FileR
       : { id: idOf(object, members, idField), text: object.text, ttl: undefined }
   if (record.id === '' || !record.id.isWellFormed())
     throw invalidRecord(object, 'must have an id that is valid Unicode and not empty')
-  if (Buffer.byteLength(record.text) > LIMITS.valueBytesMax)
-    throw invalidRecord(object, `must have at most ${LIMITS.valueBytesMax} bytes`)
+  if (Buffer.byteLength(record.text) > LIMITS.valueBytesMax) throw invalidRecord(object, TOO_LARGE)
+  if (isTooDeep(record.text)) throw invalidRecord(object, `must have at most ${DEPTH_MAX} levels of nesting`)
   return { ...object, ...record }
 }
 
@@ -74,6 +77,7 @@ function fromExport(object: JsonObject, members: Members): TextRecord {
   const ttl = expiresIn === undefined ? undefined : Math.max(1, expiresIn)
   const spliced = jsonMember(object.text, 'record')
   if (spliced !== undefined) return { id, text: spliced.text, ttl }
+  if (typeof recordText === 'string' && recordText.length > LIMITS.valueBytesMax) throw invalidRecord(object, TOO_LARGE)
   if (typeof recordText === 'string' && parseJson(recordText) !== undefined) return { id, text: recordText, ttl }
   throw invalidRecord(object, 'must have a "recordText" that is a string of JSON')
 }

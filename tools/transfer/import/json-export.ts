@@ -1,7 +1,7 @@
 /** Streams the entries of `consul kv export` and `etcdctl get -w json`, which are single JSON documents of any size. */
 import { TextDecoder } from 'node:util'
 import type { TextForm } from '../../../src/base/index.ts'
-import { InvalidLineError, LINE_BYTES_MAX, type Line, RECORDS_HINT } from './line-file.ts'
+import { hasTooManyParts, InvalidLineError, LINE_BYTES_MAX, type Line, RECORDS_HINT, TOO_LARGE } from './line-file.ts'
 
 export type Exporter = 'consul' | 'etcd'
 
@@ -40,6 +40,7 @@ export async function* entriesOf(
         decoder.decode(chunk, { stream: true }),
       ),
     )) {
+      if (hasTooManyParts(text)) throw new InvalidLineError(number + 1, TOO_LARGE)
       const entry: object = attempt(++number, 'is not valid JSON', () => JSON.parse(text))
       if ('ModifyIndex' in entry && 'Key' in entry)
         throw new InvalidLineError(number, "is from Consul's HTTP API; import the output of consul kv export instead")

@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer'
 import { type FileHandle, open } from 'node:fs/promises'
 import { TextDecoder } from 'node:util'
-import { type TextForm, textFormOf } from '../../../src/base/index.ts'
+import { JsonScanner, LIMITS, type TextForm, textFormOf } from '../../../src/base/index.ts'
 
 export interface Line {
   readonly text: string
@@ -42,6 +42,17 @@ const NEWLINE = 0x0a
 const BLOCK_BYTES = 64 * 1024
 /** A maximum-size value takes 12 MiB when fully escaped and encoded as UTF-16. */
 export const LINE_BYTES_MAX = 16 * 1024 * 1024
+
+/** Whether the JSON has more parts than the largest value. Parsing those can take twenty times the size of the text. */
+export function hasTooManyParts(text: string): boolean {
+  if (text.length <= LIMITS.valueBytesMax) return false
+  const scanner = new JsonScanner()
+  scanner.endIn(text.trimStart(), 0)
+  // The line of an export adds a few fields.
+  return scanner.syntaxChars > LIMITS.valueBytesMax + 100
+}
+
+export const TOO_LARGE = `is too large; a value must have at most ${LIMITS.valueBytesMax} bytes`
 
 /** Returns the first bytes of a file. Rejects with a system error. */
 export async function headOfFile(path: string): Promise<Buffer> {

@@ -1,7 +1,7 @@
 /** Parses and validates one line of an import, with specific errors for common mistakes. */
 import { isCount, LIMITS } from '../../../src/base/index.ts'
 import type { Put } from '../batches.ts'
-import { InvalidLineError, type Line, RECORDS_HINT } from './line-file.ts'
+import { hasTooManyParts, InvalidLineError, type Line, RECORDS_HINT, TOO_LARGE } from './line-file.ts'
 
 const FIELDS = new Set(['key', 'keyEncoding', 'value', 'encoding', 'expiresIn', 'ttl', 'revision'])
 const ETCD_COUNTERS = new Set(['create_revision', 'mod_revision', 'version'])
@@ -90,6 +90,7 @@ type Fields = Partial<
 >
 
 function parse(text: string, refuse: (why: string) => InvalidLineError): Fields {
+  if (hasTooManyParts(text)) throw refuse(text.trimStart().startsWith('[') ? LIST : TOO_LARGE)
   let line: unknown
   try {
     line = JSON.parse(text)

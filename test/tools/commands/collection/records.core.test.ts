@@ -1,5 +1,6 @@
 /** `flotilla collection add-index`, `drop-index`, `import` and `export` against a running store. */
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { hash } from 'node:crypto'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
@@ -41,6 +42,15 @@ async function start(t: TestContext, settings: Record<string, string> = {}, toke
     return Object.fromEntries(entries.map(({ key, value }) => [key.slice(prefix.length), value]))
   }
   return { base, db, folder, cli, json, fileOf, stored }
+}
+
+/** The arguments of each displayed command, as a shell splits them. */
+function commandsIn(text: string): string[][] {
+  return [...text.matchAll(/flotilla (collection .*?)(?: {2}|$)/gm)].map(([, words]) =>
+    execFileSync('sh', ['-c', `printf '%s\\n' ${words}`], { encoding: 'utf8' })
+      .trimEnd()
+      .split('\n'),
+  )
 }
 
 test('add-index builds an index with its options, ls shows them, and drop-index removes it', async (t) => {
@@ -92,6 +102,64 @@ test('add-index lists the records that prevent a build, and resumes once they ar
   assert((await json(...words)).ready)
 })
 
+test('add-index takes types, refuses a path into a wrapper, and warns about a field that no record has', async (t) => {
+  const { db, cli, json, fileOf } = await start(t)
+  const lines = [
+    '{"id":"ten","n":{"$numberLong":"10"},"at":{"$date":{"$numberLong":"-1000"}}}',
+    '{"id":"nine","n":{"$numberLong":"9"},"at":{"$date":"1970-01-01T00:00:00Z"}}',
+  ]
+  await json('import', 'things', fileOf(lines.join('\n')), '--id', 'id')
+  for (const [field, path, type, ids] of [
+    ['n', 'n.$numberLong', 'number', ['nine', 'ten']],
+    ['at', 'at.$date.$numberLong', 'time', ['ten', 'nine']],
+  ] as const) {
+    const types = JSON.stringify({ [field]: type })
+    const { exitCode, stderr } = await cli(['add-index', 'things', field, path])
+    assert.deepEqual([exitCode, stderr.includes(`the field ${field} with --types '${types}'`)], [2, true], stderr)
+    assert.deepEqual(await json('add-index', 'things', field, field, '--types', types), {
+      name: 'things',
+      index: field,
+      ready: true,
+    })
+    const { items } = await new TextCollection(db, 'things').list({ index: field })
+    assert.deepEqual(
+      items.map(({ id }) => id),
+      ids,
+    )
+  }
+  await json('add-index', 'things', 'text', 'n.$numberLong', '--types', '{"n.$numberLong":"string"}')
+  assert.match((await cli(['ls', '-o', 'table'])).stdout, /at \(at\) types {"at":"time"}/)
+
+  const { stdout, stderr } = await cli(['add-index', 'things', '--', '-g', 'id', 'emial'])
+  assert.deepEqual(JSON.parse(stdout).absentFields, ['emial'])
+  assert.match(stderr, /no record has the field "emial"/)
+  const [drop = []] = commandsIn(stderr)
+  assert.deepEqual(JSON.parse((await run(drop)).stdout), { name: 'things', index: '-g', dropped: true })
+})
+
+test('the commands in the error of an import let records exchange their unique values', async (t) => {
+  const { db, cli, json, fileOf, stored } = await start(t)
+  await json('add-index', 'users', '--unique', '--ignore-case', '--types', '{"v": "string"}', '--', '-g', 'v')
+  const users = new TextCollection(db, 'users')
+  await users.putMany([
+    ['a', '{"v":"x"}'],
+    ['b', '{"v":"y"}'],
+  ])
+  const before = [await stored('users'), await json('ls')]
+  const file = fileOf((await cli(['export', 'users'])).stdout)
+  await users.putMany([
+    ['a', '{"v":"z"}'],
+    ['b', '{"v":"x"}'],
+  ])
+  const { exitCode, stderr } = await cli(['import', 'users', file])
+  assert.equal(exitCode, 4)
+  const [drop = [], add = []] = commandsIn(stderr)
+  assert.equal((await run(drop)).exitCode, 0)
+  await json('import', 'users', file)
+  assert.equal((await run(add)).exitCode, 0)
+  assert.deepEqual([await stored('users'), await json('ls')], before)
+})
+
 test('check lists a record that is invalid in no particular index', async (t) => {
   const { db, cli } = await start(t)
   await new TextCollection(db, 'users').put('a', '{}')
@@ -134,6 +202,7 @@ test('import names the line of a bad record', async (t) => {
     '{"id":1',
     '{}',
     `{"id":1,"x":"${'x'.repeat(2 ** 20)}"}`,
+    `{"id":1,"x":${'['.repeat(500)}${']'.repeat(500)}}`,
     ...ids.map((id) => `{"id":${id}}`),
   ]
   for (const record of records) {
@@ -156,6 +225,17 @@ test('import names the line of a bad record', async (t) => {
     assert.match(stderr, /line 3 /)
   }
   assert((await json('check', 'users')).ok)
+})
+
+test('both imports reject a huge record before they parse it', async (t) => {
+  const { base, cli, fileOf } = await start(t)
+  // The trailing comma would fail the parser.
+  const file = fileOf(`{"key":"a","value":[${'{},'.repeat(400_000)}]}`)
+  for (const { exitCode, stderr } of [
+    await cli(['import', 'users', file, '--id', 'key']),
+    await run(['import', file, '-e', base]),
+  ])
+    assert.deepEqual([exitCode, /line 1 .*is too large/.test(stderr)], [2, true], stderr)
 })
 
 test('an export imports again with the same ids, text and TTLs, also from a terminal', async (t) => {
