@@ -22,7 +22,7 @@ import { CLIENT_SCOPE, type ClientScope } from './locking/client-scope.ts'
 import type { SendOperation } from './locking/leader-operations.ts'
 import { Locks } from './locking/locks.ts'
 import { checkInstanceKey, toJsonText, toMachineName } from './machines.ts'
-import { isReplayable, toCondition, toIncrement, toOperations, toPut, toTtl } from './operations.ts'
+import { isReplayable, toCondition, toDelta, toIncrement, toOperations, toPut, toTtl } from './operations.ts'
 import { type Call, rejectConditions, throwIfAborted, toCallOptions } from './options.ts'
 import type { TxClient } from './transactions.ts'
 import { type ClientWorld, transact } from './transactions.ts'
@@ -35,7 +35,6 @@ import type {
   CountOptions,
   DeleteRangeOptions,
   EntryOf,
-  IncrementOptions,
   Lock,
   LockOptions,
   Machine,
@@ -128,9 +127,10 @@ export class BaseClient implements Client {
     return { revision: present((await this.#fenced([put], options.ifHolding, call))[0]?.revision, 'a revision') }
   }
 
-  async increment(key: Bytes, delta = 1, options: IncrementOptions = {}): Promise<number> {
+  async increment(...[key, ...rest]: Parameters<Client['increment']>): Promise<number> {
+    const [, options = {}] = rest
     const call = this.#begin('increment', options, true)
-    const increment = toIncrement(key, delta, options)
+    const increment = toIncrement(key, toDelta(rest), options)
     if (options.ifHolding === undefined)
       return await this.#send('write', call, (backend, own) => backend.increment(increment, own))
     return present((await this.#fenced([increment], options.ifHolding, call))[0]?.number, 'a sum')

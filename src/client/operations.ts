@@ -39,6 +39,13 @@ export function toPut(key: Bytes, value: Bytes, options: PutOptions): Operation<
   return { ...put, keepTtl }
 }
 
+/** Only an omitted delta defaults to 1. An undefined one usually comes from a missing field. */
+export function toDelta(given: readonly [delta?: number | undefined, ...unknown[]]): number {
+  const delta = given.length === 0 ? 1 : given[0]
+  if (delta !== undefined) return delta
+  throw invalidArgument('the amount of an increment must not be undefined', 'to add 1, pass 1 or omit the amount')
+}
+
 /** Converts an increment whose options are type-checked. */
 export function toIncrement(key: Bytes, delta: number, { ttl, min, max }: IncrementOptions): Operation<'increment'> {
   if (!Number.isSafeInteger(delta)) throw invalidArgument('delta must be a safe integer')
@@ -72,7 +79,7 @@ export function toOperation(operation: BatchOperation): KvOperation {
     case 'put':
       return toPut(key, operation.value, operation)
     case 'increment':
-      return toIncrement(key, operation.delta ?? 1, operation)
+      return toIncrement(key, toDelta('delta' in operation ? [operation.delta] : []), operation)
     case 'touch':
       return { kind: 'touch', key: toKey(key), condition: toCondition(operation), ttlSeconds: toTtl(operation) }
     case 'delete':

@@ -9,8 +9,10 @@ import {
   latin1ToBytes,
   present,
   rangeContains,
+  utf8Decode,
+  utf8DecodeLossy,
 } from '../base/index.ts'
-import { FlotillaError, incrementFailed } from '../protocol/error-api/index.ts'
+import { type ErrorValue, FlotillaError, incrementFailed } from '../protocol/error-api/index.ts'
 import { invalid, invalidArgument, toKey, toList, toRange, toValue } from './arguments.ts'
 import { type CommitHooks, leaseLost, TX_SCOPE, type TxScope } from './internals.ts'
 import { toOperation } from './operations.ts'
@@ -26,9 +28,10 @@ import type {
   TxnCondition,
   TxnRequest,
 } from './types.ts'
-import { TxBase } from './views/tx-base.ts'
+import { TxBase, type TxIncrement } from './views/tx-base.ts'
 
 const WRITE_OVERHEAD_BYTES = 256
+const SHOWN_BYTES_MAX = 100
 
 /** Each get returns a copy. Those of a machine command use the memory of a store. */
 const COMMAND_COPY_BYTES_MAX = 2 * LIMITS.batchAnswerBytesMax
@@ -39,16 +42,64 @@ interface CachedRead {
   readonly value: Uint8Array | undefined
 }
 
-type Write = Extract<BatchOperation, { readonly op: 'put' | 'increment' | 'delete' }>
+interface BufferedIncrement extends TxIncrement {
+  readonly op: 'increment'
+  readonly key: Uint8Array
+  readonly namespaceBytes: number
+  /** No value lets both this increment and the preceding ones succeed. */
+  readonly mustFail?: true
+}
+
+type Write = Extract<BatchOperation, { readonly op: 'put' | 'delete' }> | BufferedIncrement
 
 /**
  * Adds to the buffered writes of one key, an immutable list. It has several entries only where a later write cannot
  * replace an earlier one: an increment must check its bounds, and `keepTtl` depends on the preceding write.
  */
 function withWrite(writes: readonly Write[], write: Write): readonly Write[] {
-  if (write.op === 'increment') return [...writes, write]
+  if (write.op === 'increment') return withIncrement(writes, write)
   const lastNeeded = writes.findLastIndex((earlier) => (keepsTtl(write) ? !keepsTtl(earlier) : isIncrement(earlier)))
   return [...writes.slice(0, lastNeeded + 1), write]
+}
+
+/**
+ * Merges consecutive increments into one with the same result, TTL and failures. The bounds of the earlier one, which
+ * default to the safe range, move by the later delta, so that the shard still checks every intermediate sum. A bound
+ * that is too large to be exact is outside the safe range, so it either loses the comparison or leaves no valid result.
+ */
+function withIncrement(writes: readonly Write[], next: BufferedIncrement): readonly Write[] {
+  const last = writes.at(-1)
+  if (last?.op !== 'increment') return [...writes, next]
+  if (last.mustFail) return writes
+  const { MIN_SAFE_INTEGER, MAX_SAFE_INTEGER } = Number
+  const min = Math.max((last.min ?? MIN_SAFE_INTEGER) + next.delta, next.min ?? MIN_SAFE_INTEGER)
+  const max = Math.min((last.max ?? MAX_SAFE_INTEGER) + next.delta, next.max ?? MAX_SAFE_INTEGER)
+  if (min > max) return [...writes, { ...next, mustFail: true }]
+  const delta = last.delta + next.delta
+  // A delta must be a safe integer, but a stored value of the opposite sign can make a larger total valid.
+  if (!Number.isSafeInteger(delta)) return [...writes, { ...next, min, max }]
+  return [...writes.slice(0, -1), { ...next, delta, min, max, ttl: last.ttl ?? next.ttl }]
+}
+
+function toBatchOperation(write: Write): BatchOperation {
+  if (write.op !== 'increment') return write
+  const { op, key, delta, ttl, min, max } = write
+  return { op, key, delta, ttl, min, max } as BatchOperation
+}
+
+/** Names the key as the caller did. It replaces `index`, which refers to a list that the caller has never seen. */
+function incrementError({ key, namespaceBytes }: BufferedIncrement, { index, ...error }: ErrorValue): FlotillaError {
+  const [namespace, own] = [key.subarray(0, namespaceBytes), key.subarray(namespaceBytes)]
+  const shown = (bytes: Uint8Array): string => JSON.stringify(utf8DecodeLossy(bytes.subarray(0, SHOWN_BYTES_MAX)))
+  const place = namespaceBytes === 0 ? '' : ` in the namespace ${shown(namespace)}`
+  const details = { ...jsonField('key', own), ...(namespaceBytes > 0 && jsonField('namespace', namespace)) }
+  return new FlotillaError({ ...error, message: `cannot increment ${shown(own)}${place}: ${error.message}`, details })
+}
+
+/** As in the HTTP API, bytes that are not UTF-8 become base64. */
+function jsonField(name: string, bytes: Uint8Array): object {
+  const text = utf8Decode(bytes)
+  return text === undefined ? { [name]: btoa(bytesToLatin1(bytes)), [`${name}Encoding`]: 'base64' } : { [name]: text }
 }
 
 function isIncrement({ op }: Write): boolean {
@@ -69,8 +120,8 @@ function valueAfter(writes: readonly Write[], stored?: Uint8Array): Uint8Array |
       value = write.op === 'put' ? toValue(write.value) : undefined
       continue
     }
-    const sum = incremented(value, { ...write, delta: write.delta ?? 1 })
-    if (typeof sum === 'string') throw new FlotillaError(incrementFailed(sum))
+    const sum = incremented(value, write)
+    if (typeof sum === 'string') throw incrementError(write, incrementFailed(sum))
     value = integerBytes(sum)
   }
   return value
@@ -245,11 +296,9 @@ export class Attempt extends TxBase implements CommitHooks {
     this.#write(name, { ...put, ttl, keepTtl } as Write)
   }
 
-  increment(key: Bytes, delta = 1, options: Parameters<Tx['increment']>[2] = {}): void {
-    rejectUnknownFields(options, 'an increment in a transaction', ['ttl', 'min', 'max'])
-    const { ttl, min, max } = options
+  bufferIncrement(key: Bytes, increment: TxIncrement, namespaceBytes: number): void {
     const name = toKey(key)
-    this.#write(name, { op: 'increment', key: latin1ToBytes(name), delta, ttl, min, max } as Write)
+    this.#write(name, { op: 'increment', key: latin1ToBytes(name), ...increment, namespaceBytes })
   }
 
   del(key: Bytes, extra?: never): void {
@@ -295,9 +344,18 @@ export class Attempt extends TxBase implements CommitHooks {
     const conditions: TxnCondition[] = []
     for (const [name, { revision }] of this.#reads) conditions.push({ key: latin1ToBytes(name), revision })
     for (const range of this.#ranges) if (range.hasSeen) conditions.push(range.condition)
-    // The shard of the first key takes no locks, so counters, which are often hot, go first.
-    const writes = [...this.#writes.values()].sort((a, b) => Number(b.some(isIncrement)) - Number(a.some(isIncrement)))
-    return { if: conditions, then: writes.flat() }
+    return { if: conditions, then: this.#inCommitOrder().map(toBatchOperation) }
+  }
+
+  /** Adds the key to the error with which an increment of `toRequest` failed. */
+  withFailedKey(error: FlotillaError): FlotillaError {
+    const write = this.#inCommitOrder()[error.index ?? -1]
+    return write?.op === 'increment' ? incrementError(write, { ...error, message: error.message }) : error
+  }
+
+  /** The shard of the first key takes no locks, so counters, which are often hot, go first. */
+  #inCommitOrder(): Write[] {
+    return [...this.#writes.values()].sort((a, b) => Number(b.some(isIncrement)) - Number(a.some(isIncrement))).flat()
   }
 
   #check(): void {
@@ -384,12 +442,12 @@ export class Attempt extends TxBase implements CommitHooks {
   #write(name: Key, write: Write): void {
     this.#check()
     // Validate now, so that the error is thrown at the call that caused it.
-    toOperation(write)
+    toOperation(toBatchOperation(write))
     const before = this.#writes.get(name) ?? []
     if (this.#undo?.has(name) === false) this.#undo.set(name, before)
     this.#replace(name, withWrite(before, write))
     if (this.#writeCount > LIMITS.batchOpsMax)
-      throw tooLarge(`a transaction must write at most ${LIMITS.batchOpsMax} keys, counting each increment`)
+      throw tooLarge(`a transaction must have at most ${LIMITS.batchOpsMax} writes`)
     if (this.#bytesWritten > LIMITS.batchBytesMax)
       throw tooLarge(`a transaction must write at most ${LIMITS.batchBytesMax} bytes of keys and values`)
   }

@@ -156,10 +156,10 @@ async function runAttempt<T>(
     for (const notify of tx.afterCommit) notify()
     return response
   } catch (error) {
+    if (!(error instanceof FlotillaError) || error.code !== 'PRECONDITION_FAILED') throw error
     // An increment may have failed only because its delta was computed from an inconsistent view.
-    const isFailedIncrement = error instanceof FlotillaError && error.code === 'PRECONDITION_FAILED'
-    if (isFailedIncrement && !(await wasConsistent())) return CONFLICT
-    throw error
+    if (!(await wasConsistent())) return CONFLICT
+    throw tx.withFailedKey(error)
   }
 }
 

@@ -209,7 +209,7 @@ export type BatchOperation<Value = Bytes> =
   | {
       readonly op: 'increment'
       readonly key: Bytes
-      /** Defaults to 1. */
+      /** 1 if omitted. Must not be `undefined`. */
       readonly delta?: number
       /** Seconds until the key expires. Applies only if the key has no TTL yet. */
       readonly ttl?: number
@@ -286,7 +286,8 @@ export interface Tx {
   put(key: Bytes, value: Bytes, options?: Pick<PutOptions, 'ttl' | 'keepTtl'>): void
   /**
    * Increments the key at commit without adding it to the read set, so other writes to it cause no retry. If the
-   * increment fails, the transaction rejects with PRECONDITION_FAILED and writes nothing.
+   * increment fails, the transaction rejects with PRECONDITION_FAILED and `details.key`, and writes nothing. Consecutive
+   * increments of a key count as one write. `delta` is 1 if omitted, and must not be `undefined`.
    */
   increment(key: Bytes, delta?: number, options?: Pick<IncrementOptions, 'ttl' | 'min' | 'max'>): void
   del(key: Bytes): void
@@ -380,9 +381,9 @@ export interface Client extends AsyncDisposable {
    */
   put(key: Bytes, value: Bytes, options?: PutOptions): Promise<{ readonly revision: number }>
   /**
-   * Atomically adds `delta` (by default 1) to a decimal safe integer and returns the new value. A missing key counts as
-   * 0, and an existing TTL is kept. Rejects with PRECONDITION_FAILED and the `reason` `not-an-integer` or
-   * `out-of-range`, without changing the key.
+   * Atomically adds `delta` to a decimal safe integer and returns the new value. `delta` is 1 if omitted, and must not
+   * be `undefined`. A missing key counts as 0, and an existing TTL is kept. Rejects with PRECONDITION_FAILED and the
+   * `reason` `not-an-integer` or `out-of-range`, without changing the key.
    * @example
    * const requests = await db.increment('rate/ada', 1, { ttl: 60 })
    */

@@ -11,6 +11,7 @@ import {
   type OwnedBytes,
   type Tx,
   TxBase,
+  type TxIncrement,
   toKey,
   toRange,
 } from '../client/index.ts'
@@ -31,15 +32,15 @@ export interface CommandLimits {
 }
 
 export class CommandTx extends TxBase {
-  readonly #group: Tx
+  readonly #group: TxBase
   readonly #prefixes: readonly Key[]
   readonly #limits: CommandLimits
-  readonly incremented: Bytes[] = []
+  readonly incremented = new Set<Key>()
   #isOver = false
   /** The first denied access, exceeded limit or failed read. It decides the command's outcome. */
   failure: FlotillaError | undefined
 
-  constructor(group: Tx, prefixes: readonly Key[], limits: CommandLimits) {
+  constructor(group: TxBase, prefixes: readonly Key[], limits: CommandLimits) {
     super()
     this.#group = group
     this.#prefixes = prefixes
@@ -80,9 +81,9 @@ export class CommandTx extends TxBase {
     this.#write(key, () => this.#group.put(key, ...rest))
   }
 
-  increment(...[key, ...rest]: Parameters<Tx['increment']>): void {
-    this.#write(key, () => this.#group.increment(key, ...rest))
-    this.incremented.push(key)
+  bufferIncrement(key: Bytes, increment: TxIncrement, namespaceBytes: number): void {
+    this.#write(key, () => this.#group.bufferIncrement(key, increment, namespaceBytes))
+    this.incremented.add(toKey(key))
   }
 
   del(...[key, ...rest]: Parameters<Tx['del']>): void {

@@ -180,7 +180,7 @@ async function apply(machine: AnyMachine, { request, checksIncrements }: Command
     if (instance === undefined) return rejectionOf('the instance key must be valid UTF-8')
     const scoped = namespaceBytes === 0 ? tx : tx.namespace(latin1ToBytes(key.slice(0, namespaceBytes)))
     const result = await machine.apply(new HandledTx(scoped), instance, JSON.parse(command) as never)
-    if (checksIncrements) await tx.getMany(tx.incremented)
+    if (checksIncrements) await tx.getMany(Array.from(tx.incremented, (name) => latin1ToBytes(name)))
     return { kind: 'result', json: toJsonText(result ?? null, 'the result') }
   } catch (error) {
     return rejectionOf(error)

@@ -1,6 +1,6 @@
 import { LIMITS } from '../base/index.ts'
 import { webTimers } from '../client/http/transport/index.ts'
-import type { Bytes, Client, RequestOptions } from '../client/index.ts'
+import { type Bytes, type Client, type RequestOptions, toDelta } from '../client/index.ts'
 import { FlotillaError } from '../protocol/error-api/index.ts'
 import { ignoreFailedCondition, rejectArguments } from './coordination.ts'
 
@@ -25,10 +25,12 @@ export class Counter {
   }
 
   /**
-   * Atomically adds an integer and returns the new value. The key keeps its TTL, and `timeout` covers the whole call.
-   * After an error with outcome `unknown`, a retry could count twice.
+   * Atomically adds an integer, or 1 if it is omitted, and returns the new value. The key keeps its TTL, and `timeout`
+   * covers the whole call. After an error with outcome `unknown`, a retry could count twice.
    */
-  async add(amount = 1, options: RequestOptions = {}): Promise<number> {
+  async add(...call: [amount?: number, options?: RequestOptions]): Promise<number> {
+    const amount = toDelta(call)
+    const [, options = {}] = call
     if (!Number.isSafeInteger(amount)) throw new RangeError(`amount must be a safe integer, but is ${amount}`)
     const startedMs = webTimers.nowMs()
     for (let request = options; ; request = remaining(options, startedMs)) {

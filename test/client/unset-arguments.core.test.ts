@@ -1,4 +1,4 @@
-/** A condition or a bound that comes from an unset variable must not widen a write. */
+/** A condition, bound or delta that comes from an unset variable must not change the meaning of a write. */
 import assert from 'node:assert/strict'
 import type { Client, Lock, Tx } from '../../src/index.ts'
 import { Collection, Counter, Queue, Semaphore } from '../../src/recipes/index.ts'
@@ -59,6 +59,33 @@ testBothClients('unset arguments', {
         for (const value of [undefined, null])
           await assert.rejects(write({ [name]: value }), UNSET, `${call} with ${name}: ${value}`)
   }),
+
+  'every increment rejects an undefined delta': withoutEffect(async (db) => {
+    const delta = undefined as never
+    const operation = { op: 'increment', key: 'k', delta } as const
+    for (const rest of [[delta], [delta, {}]] as [number, object?][]) {
+      await assert.rejects(new Counter(db, 'k').add(...rest), INVALID)
+      for (const view of [db, db.json(), db.text()]) await assert.rejects(view.increment('k', ...rest), INVALID)
+      await db.transact(async (tx) => {
+        for (const view of [tx, tx.json(), tx.text().namespace('inner/')])
+          assert.throws(() => view.increment('k', ...rest), INVALID)
+      })
+    }
+    for (const atomic of [false, true]) await assert.rejects(db.batch([PUT, operation], { atomic }), INVALID)
+    await assert.rejects(db.json().batch([operation]), INVALID)
+    await assert.rejects(db.txn({ then: [operation] }), INVALID)
+    await assert.rejects(db.txn({ then: [PUT], else: [operation] }), INVALID)
+  }),
+
+  async 'an omitted delta adds 1'(root) {
+    for (const db of [root, root.namespace('tenant/')]) {
+      await db.json().increment('k')
+      await db.json().transact(async (tx) => tx.increment('k'))
+      await db.batch([{ op: 'increment', key: 'k' }])
+      await db.txn({ then: [{ op: 'increment', key: 'k' }] })
+      assert.equal(await new Counter(db, 'k').add(), 5)
+    }
+  },
 
   'a txn rejects an undefined or null comparison': withoutEffect(async (db) => {
     for (const value of [undefined, null]) {

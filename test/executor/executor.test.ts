@@ -263,6 +263,13 @@ scripted('a failed increment rejects only its own command', async (run, { client
   assert.equal(await client.json().get('seats'), 2)
 })
 
+scripted('a command can increment a key 1,200 times, and its rejection names the key', async (run, { client }) => {
+  const take: Script = (tx) => void times(1_200, () => tx.namespace('hall/').increment('seats', 1, { max: 3_000 }))
+  const results = await Promise.all(times(3, () => run(take).catch(({ code, details }) => ({ code, details }))))
+  assert.deepEqual(results, [null, null, { code: 'COMMAND_REJECTED', details: { key: 'seats', namespace: 'hall/' } }])
+  assert.equal(await client.json().get('hall/seats'), 2_400)
+})
+
 scripted('commands take effect once through leader crashes and a split inside the instance', async (run, cluster) => {
   const results: unknown[] = []
   let isOver = false

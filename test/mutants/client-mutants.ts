@@ -11,6 +11,14 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     breaks: 'a write with an undefined condition has no effect',
   },
   {
+    id: 'merge increments without the earlier lower bound',
+    area: 'client',
+    file: 'src/client/transaction-attempt.ts',
+    before: '(last.min ?? MIN_SAFE_INTEGER) + next.delta',
+    after: 'MIN_SAFE_INTEGER',
+    breaks: 'every increment of a transaction respects its bounds',
+  },
+  {
     id: 'delete a range with an empty bound',
     area: 'client',
     file: 'src/client/arguments.ts',

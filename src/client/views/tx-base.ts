@@ -1,6 +1,9 @@
 /** The methods of `Tx` that are derived from the others, including its namespaces. */
 
+import type { Increment } from '../../base/index.ts'
 import { TX_SCOPE, type TxScope, txScopeOf } from '../internals.ts'
+import { toDelta } from '../operations.ts'
+import { rejectUnknownFields } from '../options.ts'
 import type { Bytes, OwnedBytes, Tx, TxView } from '../types.ts'
 import { jsonCodec, TEXT } from './codecs.ts'
 import { KeyPrefix, toNamespace } from './key-prefix.ts'
@@ -8,11 +11,16 @@ import { mapIterator } from './map-iterator.ts'
 import type { Schema } from './schema.ts'
 import { txView } from './typed-views.ts'
 
+export interface TxIncrement extends Increment {
+  readonly ttl: number | undefined
+}
+
 export abstract class TxBase implements Tx {
   abstract getMany(keys: readonly Bytes[]): Promise<(OwnedBytes | undefined)[]>
   abstract scan(...call: Parameters<Tx['scan']>): ReturnType<Tx['scan']>
   abstract put(...call: Parameters<Tx['put']>): void
-  abstract increment(...call: Parameters<Tx['increment']>): void
+  /** The first `namespaceBytes` of the key come from namespaces. An error names them apart from the caller's key. */
+  abstract bufferIncrement(key: Bytes, increment: TxIncrement, namespaceBytes: number): void
   abstract del(key: Bytes): void
 
   get [TX_SCOPE](): TxScope {
@@ -21,6 +29,13 @@ export abstract class TxBase implements Tx {
 
   async get(key: Bytes): Promise<OwnedBytes | undefined> {
     return (await this.getMany([key]))[0]
+  }
+
+  increment(...[key, ...rest]: Parameters<Tx['increment']>): void {
+    const [, options = {}] = rest
+    rejectUnknownFields(options, 'an increment in a transaction', ['ttl', 'min', 'max'])
+    const { ttl, min, max } = options
+    this.bufferIncrement(key, { delta: toDelta(rest), ttl, min, max }, 0)
   }
 
   json<Value, Input = Value>(schema?: Schema<Value, Input>): TxView<Value, Input> {
@@ -38,10 +53,10 @@ export abstract class TxBase implements Tx {
 
 /** A transaction confined to a prefix. */
 class PrefixedTx extends TxBase {
-  readonly #tx: Tx
+  readonly #tx: TxBase
   readonly #prefix: KeyPrefix
 
-  constructor(tx: Tx, prefix: Uint8Array) {
+  constructor(tx: TxBase, prefix: Uint8Array) {
     super()
     this.#tx = tx
     this.#prefix = new KeyPrefix(prefix)
@@ -64,8 +79,8 @@ class PrefixedTx extends TxBase {
     this.#tx.put(this.#prefix.key(key), ...rest)
   }
 
-  increment(...[key, ...rest]: Parameters<Tx['increment']>): void {
-    this.#tx.increment(this.#prefix.key(key), ...rest)
+  bufferIncrement(key: Bytes, increment: TxIncrement, namespaceBytes: number): void {
+    this.#tx.bufferIncrement(this.#prefix.key(key), increment, this.#prefix.bytes.length + namespaceBytes)
   }
 
   del(...[key, ...rest]: Parameters<Tx['del']>): void {

@@ -117,8 +117,8 @@ export interface ErrorValue {
   /** COMMAND_REJECTED: the `code` of what the machine threw. */
   readonly applicationCode?: string
   /**
-   * A JSON value: the `details` of what a machine threw, the `collection`, `index` and `ids` of a collection's error, or
-   * the `id` of an invalid job.
+   * A JSON value: the `details` of what a machine threw, the `collection`, `index` and `ids` of a collection's error,
+   * the `id` of an invalid job, or the `key` and `namespace` of a failed `tx.increment`.
    */
   readonly details?: unknown
 }

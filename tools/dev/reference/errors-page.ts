@@ -6,7 +6,7 @@ const REASONS: Readonly<Record<NonNullable<ErrorValue['reason']>, string>> = {
   'upgrade-required': 'a store or gateway lacks the request, because it has not been upgraded yet.',
   'too-many-shards': 'a watch is too wide to be resumed over HTTP.',
   'not-an-integer': 'the value to increment is not a decimal integer.',
-  'out-of-range': 'an increment would exceed its bounds.',
+  'out-of-range': 'an increment would exceed its bounds or the safe integer range.',
   memory: "the store's memory budget is in use.",
   paced: 'writes arrive faster than the store can save the old values for a snapshot or backup.',
   'machine-fault': 'an application state machine has a programming error.',
