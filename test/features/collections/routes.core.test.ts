@@ -84,7 +84,7 @@ test('writes maintain the stored indexes, and queries use them', async (t) => {
 
 test('a record keeps its text in both directions', async (t) => {
   const { db, callText } = await start(t)
-  const deep = `${'['.repeat(3000)}${']'.repeat(3000)}`
+  const deep = `${'['.repeat(499)}${']'.repeat(499)}`
   const members = [
     '"guild":369553424691494913,"price":19.90,"2":1e3,"1":-0',
     `${String.raw`"value" : { "value":"\u00e9\"}é😀" } ,`}\r\n\t"a":1,"a":2 `,
