@@ -76,12 +76,17 @@ export class Command {
 }
 
 /**
- * A commit is tried until the first of its commands' deadlines, so that none is applied late. If it has had no effect by
- * then, the routers of the others repeat them.
+ * Whether a command may share a commit with the oldest one. A commit has one timeout, which would otherwise apply one
+ * command long after its deadline, or fail another long before.
  */
+export function hasSimilarDeadline(command: Command, oldest: Command = command): boolean {
+  return Math.abs(command.deadlineMs - oldest.deadlineMs) <= LATE_COMMIT_MS
+}
+
+/** A commit is tried until the last of its commands' deadlines. */
 export function commitTimeoutMs(commands: readonly Command[], nowMs: number): number {
-  const leftMs = Math.min(LIMITS.requestTimeoutMsMax, ...commands.map(({ deadlineMs }) => deadlineMs - nowMs))
-  return Math.max(LATE_COMMIT_MS, leftMs)
+  const leftMs = Math.max(LATE_COMMIT_MS, ...commands.map(({ deadlineMs }) => deadlineMs - nowMs))
+  return Math.min(LIMITS.requestTimeoutMsMax, leftMs)
 }
 
 /**

@@ -1,15 +1,15 @@
 /**
- * Group commit: runs consecutive commands of one instance in a single optimistic transaction. No outcome is returned
+ * Group commit: runs several commands of one instance in a single optimistic transaction. No outcome is returned
  * before the read set is validated and the writes are committed, because it may depend on a stale read or on an earlier
  * command's uncommitted write.
  */
 import type { Key } from '../../shard-map/index.ts'
-import { type Clock, LIMITS, type MemoryPool, present, type Random } from '../base/index.ts'
+import { type Clock, type MemoryPool, present, type Random } from '../base/index.ts'
 import type { Client } from '../client/index.ts'
 import type { KvReceipt, ReceiptConflict } from '../machine/index.ts'
 import { type CommandOutcome, decodeOutcome, encodeOutcome, FlotillaError } from '../protocol/index.ts'
 import type { StoreRouter } from '../router/index.ts'
-import { type Command, commitTimeoutMs, failLate } from './command.ts'
+import { type Command, commitTimeoutMs, failLate, hasSimilarDeadline } from './command.ts'
 import { GroupMemory, type MemoryEstimate, outOfMemory } from './group-memory.ts'
 import { asFlotillaError, type Evaluation, type Verdict } from './machine-host.ts'
 import type { MachineStats } from './machine-stats.ts'
@@ -50,14 +50,15 @@ export class Group {
   /** Later commands with the idempotency key of a candidate. They share its outcome instead of running. */
   readonly #duplicates = new Map<string | undefined, Command[]>()
 
-  /** Takes a prefix of `queued` whose machines run on one host. */
+  /** Takes the commands with similar deadlines from a prefix of `queued` whose machines run on one host. */
   constructor(context: ExecutorContext, instance: Key, queued: readonly Command[], estimate?: MemoryEstimate) {
     this.#context = context
     this.#instance = instance
     let bytes = 0
     for (const command of queued) {
       if (command.host !== queued[0]?.host || bytes > COMMAND_BYTES_MAX) break
-      if (command.hasResponse || this.#addDuplicate(command)) continue
+      if (command.hasResponse || !hasSimilarDeadline(command, this.#candidates[0]) || this.#addDuplicate(command))
+        continue
       this.#candidates.push(command)
       bytes += command.bytes
     }
@@ -85,8 +86,8 @@ export class Group {
     }
   }
 
-  get #readTimeoutMs(): number {
-    return Math.min(LIMITS.requestTimeoutMsMax, Math.max(1_000, this.#deadlineMs - this.#context.clock.nowMs()))
+  get #timeoutMs(): number {
+    return commitTimeoutMs(this.#candidates, this.#context.clock.nowMs())
   }
 
   #addDuplicate(command: Command): boolean {
@@ -119,7 +120,7 @@ export class Group {
       durationMsMax: (Math.min(...commands.map(({ deadlineMs }) => deadlineMs)) - clock.nowMs()) / 2,
       outputBytesMax: this.memory.outputBytesMax,
     }
-    const reads = this.memory.reads(client, () => this.#readTimeoutMs)
+    const reads = this.memory.reads(client, () => this.#timeoutMs)
     const result = await first.host.evaluate(task, reads).catch(asFlotillaError)
     if (result instanceof FlotillaError) for (const command of commands) command.fail(result)
     else if (result.kind === 'evaluated') return this.#accept(commands, result)
@@ -152,8 +153,7 @@ export class Group {
     items: readonly KvReceipt[],
   ): Promise<readonly (ReceiptConflict | undefined)[] | undefined> {
     const { router } = this.#context
-    const commands = this.#evaluated.map(({ command }) => command)
-    const timeoutMs = commitTimeoutMs(commands, this.#context.clock.nowMs())
+    const timeoutMs = this.#timeoutMs
     const receipts = { instance: this.#instance, items }
     if (items.length > 0) return (await router.commitReceipts(transaction, receipts, { timeoutMs })).conflicts
     if (needsCommit) await router.commit(transaction, { timeoutMs, revisions: false })

@@ -98,4 +98,20 @@ export const PAUSE_MUTANTS: readonly Mutant[] = [
     after: '',
     breaks: 'a lock or queue operation that was evaluated during a pause does not commit late',
   },
+  {
+    id: 'commit a machine command with the timeout of any other',
+    area: 'pauses',
+    file: 'src/executor/group.ts',
+    before: ' || !hasSimilarDeadline(command, this.#candidates[0])',
+    after: '',
+    breaks: 'a machine command does not commit late',
+  },
+  {
+    id: 'commit a queue operation with the timeout of any other',
+    area: 'pauses',
+    file: 'src/executor/coordination/instance.ts',
+    before: 'if (!isControl(each.operation) && !hasSimilarDeadline(each.command, oldest)) continue',
+    after: '',
+    breaks: 'a lock or queue operation does not commit late',
+  },
 ]

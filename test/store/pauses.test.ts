@@ -3,12 +3,14 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { defineMachine } from '../../src/client/index.ts'
 import { Queue } from '../../src/recipes/index.ts'
+import type { Router } from '../../src/router/index.ts'
 import { delay } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster } from '../support/cluster/test-cluster.ts'
 
 const VALUE = Uint8Array.of(1)
 const UNCONDITIONAL = { kind: 'none' } as const
 const SETTLE_MS = 2_000
+const WRITING = defineMachine({ name: 'writing', apply: (tx, key) => tx.put(key, VALUE) })
 
 /** The machine `pausing` writes its key, and pauses the store during its first evaluation. */
 function onOneStore(name: string, body: (cluster: TestCluster) => Promise<void>): void {
@@ -22,7 +24,7 @@ function onOneStore(name: string, body: (cluster: TestCluster) => Promise<void>)
     },
   })
   test(name, () =>
-    TestCluster.with({ stores: 1, machines: () => [machine] }, async (cluster) => {
+    TestCluster.with({ stores: 1, machines: () => [machine, WRITING] }, async (cluster) => {
       unpaused = cluster
       // Teaches both routers the map and the leader.
       for (const router of [cluster.router, cluster.routerOf('s1')]) await router.put('other', VALUE, UNCONDITIONAL, {})
@@ -102,18 +104,32 @@ onOneStore('a push that is paused during its evaluation does not commit', async 
   assert.equal((await queue.counts()).waiting, 0)
 })
 
-onOneStore('a round of a queue commits within the shortest timeout of its pushes', async (cluster) => {
-  const router = cluster.routerOf('s1')
-  const { commit } = router
-  const timeouts: number[] = []
-  router.commit = (request, options) => {
-    if (request.operations.some(({ key }) => key.startsWith('jobs/items/'))) timeouts.push(options.timeoutMs ?? 0)
-    return commit.call(router, request, options)
-  }
-  const push = (timeoutMs: number) => router.coordinate('queues/push', 'jobs', { value: '' }, { timeoutMs })
-  await Promise.all([push(9_000), push(2_000)])
-  assert.deepEqual(
-    timeouts.map((timeoutMs) => Math.ceil(timeoutMs / 1_000)),
-    [2],
-  )
-})
+type Send = (router: Router, timeoutMs: number) => Promise<unknown>
+
+const GROUPED: Record<string, Send> = {
+  pushes: (router, timeoutMs) => router.coordinate('queues/push', 'jobs', { value: '' }, { timeoutMs }),
+  'machine commands': (router, timeoutMs) =>
+    router.execute(
+      { machine: 'writing', key: 'jobs/items/', command: 'null', namespaceBytes: 0, prefixes: [] },
+      { timeoutMs },
+    ),
+}
+
+for (const [name, send] of Object.entries(GROUPED))
+  onOneStore(`${name} share a commit and its timeout only if their deadlines are similar`, async (cluster) => {
+    const router = cluster.routerOf('s1')
+    const timeouts: number[] = []
+    for (const method of ['commit', 'commitReceipts'] as const) {
+      const commit = router[method]
+      router[method] = (request: Parameters<typeof commit>[0], ...rest: unknown[]) => {
+        const { timeoutMs = 0 } = rest.at(-1) as { timeoutMs?: number }
+        if (request.operations.some(({ key }) => key.startsWith('jobs/items/'))) timeouts.push(timeoutMs)
+        return Reflect.apply(commit, router, [request, ...rest])
+      }
+    }
+    await Promise.all([1_900, 500, 1_500, 500].map((timeoutMs) => send(router, timeoutMs)))
+    assert.deepEqual(
+      timeouts.map((timeoutMs) => Math.ceil(timeoutMs / 100)),
+      [19, 10],
+    )
+  })

@@ -4,13 +4,13 @@ import { exponentialBackoffMs, type Logger, Reservation } from '../../base/index
 import { abandonOf, type Operation } from '../../protocol/coordination/index.ts'
 import type { ErrorValue, ExecuteRequest, FlotillaError, Outcome } from '../../protocol/index.ts'
 import type { Router, Watch } from '../../router/index.ts'
-import { Command, failLate } from '../command.ts'
+import { Command, failLate, hasSimilarDeadline } from '../command.ts'
 import type { ExecutorContext } from '../group.ts'
 import { asFlotillaError } from '../machine-host.ts'
 import { Draft } from './draft.ts'
 import type { FinishedRequests } from './finished-requests.ts'
 import type { Poll, Resource } from './resource.ts'
-import { ABANDONED, addsData, type Queued, ROUND_TIMEOUT_MS, Round } from './round.ts'
+import { ABANDONED, addsData, isControl, type Queued, ROUND_TIMEOUT_MS, Round } from './round.ts'
 import { type OpenPoll, RETRY, WaitList } from './wait-list.ts'
 
 const COMMANDS_MAX = 256
@@ -227,16 +227,18 @@ export class Instance {
     for (const { command } of queued) command.isRunning = false
   }
 
-  /** Selects in the order of `rankOf`. A repeated idempotency key has to wait. */
+  /** Selects in the order of `rankOf`. A repeated idempotency key has to wait, and so does a different deadline. */
   #select(): Queued[] {
     const selected: Queued[] = []
     const keys = new Set<string>()
+    const oldest = this.#queued.find(({ command, operation }) => !command.hasResponse && !isControl(operation))?.command
     for (const rank of [0, 1, 2]) {
       const limit = selected.length + COMMANDS_MAX
       for (const each of this.#queued) {
         const key = each.command.request.once?.key
         if (selected.length === limit) break
         if (rankOf(each.operation) !== rank || each.command.hasResponse || keys.has(key ?? '')) continue
+        if (!isControl(each.operation) && !hasSimilarDeadline(each.command, oldest)) continue
         if (key !== undefined) keys.add(key)
         each.command.isRunning = true
         selected.push(each)

@@ -40,6 +40,11 @@ interface Served {
   readonly waited: number
 }
 
+/** Renewals and releases name their lease, so they are harmless when they are late, and can join any round. */
+export function isControl({ name }: Operation): boolean {
+  return CONTROL_OPERATIONS.includes(name)
+}
+
 export class Round {
   readonly applied: (Queued & { readonly outcome: CommandOutcome })[] = []
   readonly served: Served[] = []
@@ -115,14 +120,14 @@ export class Round {
     const { router } = this.#context
     const grows =
       this.applied.some(({ operation }) => addsData(operation)) || this.served.some(({ open }) => addsData(open.poll))
-    const isControl = this.applied.some(({ operation }) => CONTROL_OPERATIONS.includes(operation.name))
-    // Renewals and releases name their lease, so they are harmless when they are late. Their timeouts are short.
-    const changes = this.applied.filter(({ operation }) => !CONTROL_OPERATIONS.includes(operation.name))
-    const leftMs = commitTimeoutMs(
-      changes.map(({ command }) => command),
-      this.#context.clock.nowMs(),
-    )
-    const options = { timeoutMs: Math.min(ROUND_TIMEOUT_MS, leftMs), revisions: true, usesReserve: !grows, isControl }
+    const changes = this.applied.flatMap(({ command, operation }) => (isControl(operation) ? [] : command))
+    const leftMs = changes.length === 0 ? ROUND_TIMEOUT_MS : commitTimeoutMs(changes, this.#context.clock.nowMs())
+    const options = {
+      timeoutMs: Math.min(ROUND_TIMEOUT_MS, leftMs),
+      revisions: true,
+      usesReserve: !grows,
+      isControl: changes.length < this.applied.length,
+    }
     const items = keyed.map(({ command, outcome }) => ({
       ...present(command.request.once, 'the idempotency key of a command'),
       outcome: encodeOutcome(outcome),
