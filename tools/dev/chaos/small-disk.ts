@@ -31,10 +31,15 @@ export class SmallDisk {
     return 100 * (1 - bavail / blocks)
   }
 
-  /** Fills the disk, leaving `leftBytes` free. */
+  /** Fills the disk, leaving at most `leftBytes` free. */
   fill(leftBytes: number): void {
     const { bavail, bsize } = statfsSync(this.#mountPoint)
-    writeFileSync(this.#ballast, Buffer.alloc(Math.max(0, bavail * bsize - leftBytes)))
+    try {
+      writeFileSync(this.#ballast, Buffer.alloc(Math.max(0, bavail * bsize - leftBytes)))
+    } catch (error) {
+      // A running store can take the remaining space first.
+      if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error
+    }
   }
 
   free(): void {
