@@ -7,12 +7,15 @@ export interface LineStream {
   write(text: string): unknown
 }
 
-/** Drops the lines that a closed or stalled standard error cannot take. */
+/**
+ * Drops the lines that a closed or stalled standard error cannot take. For a terminal, it escapes the control characters
+ * that JSON does not.
+ */
 export const standardError: LineStream = {
   get isTTY() {
     return process.stderr.isTTY
   },
-  write: (text) => writeOrDrop(process.stderr, text),
+  write: (text) => writeOrDrop(process.stderr, process.stderr.isTTY ? text.replace(/[\u007f-\u009f]/g, oneLine) : text),
 }
 
 export const LEVEL_COLOUR: Readonly<Record<LogLevel, string>> = {

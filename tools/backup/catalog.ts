@@ -1,5 +1,5 @@
 /** Lists the backups and restore points of a repository, and chooses the one to restore. */
-import { CliError, EXIT, shellWord } from '../cli/index.ts'
+import { CliError, EXIT, shellPath } from '../cli/index.ts'
 import { type Backups, backupsIn, type Complete, compareNames, compareRevisions, UNFINISHED } from './folders.ts'
 import { gapsOf, Log, type Point, type PointName, timeOf } from './log/log.ts'
 import { MANIFEST, readManifest } from './manifest.ts'
@@ -41,7 +41,7 @@ export async function readCatalog(repository: Storage): Promise<Catalog> {
       [],
       'for a continuous backup, name the parent folder',
     )
-  throw new CliError(EXIT.notFound, 'INVALID_ARGUMENT', message, [`flotilla backup ${shellWord(repository.location)}`])
+  throw new CliError(EXIT.notFound, 'INVALID_ARGUMENT', message, [`flotilla backup ${shellPath(repository.location)}`])
 }
 
 /** Chooses the newest backup or point that is not later than `atMs`. Rejects with CliError if the time is in a gap that has no earlier backup. */
@@ -85,6 +85,6 @@ function newestUpTo<Item>(items: readonly Item[], atMs: number, msOf: (item: Ite
 }
 
 function noPoint({ repository }: Catalog, timeMs: number, reason: string): CliError {
-  const next = `flotilla backup-list ${shellWord(repository.location)}`
+  const next = `flotilla backup-list ${shellPath(repository.location)}`
   return new CliError(EXIT.notFound, 'INVALID_ARGUMENT', `${timeOf({ timeMs })} ${reason}`, [next])
 }

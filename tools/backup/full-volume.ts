@@ -6,7 +6,7 @@
  * verified. That leaves as many as `--keep` asks for. If there is still no room, the error lists what remains.
  */
 import { stat } from 'node:fs/promises'
-import { CliError, type Session, shellWord, shortBytes } from '../cli/index.ts'
+import { CliError, type Session, shellPath, shortBytes } from '../cli/index.ts'
 import { estimateBytes } from '../cli/shard-ranges.ts'
 import type { FileFormat } from '../transfer/bulk/read-chunks.ts'
 import { chooseBase } from './base.ts'
@@ -129,7 +129,7 @@ export function explainFullFolder(
       )
     case 'corrupt': {
       const advice = `No backup is deleted to make room, because ${room.problem}. Delete the corrupt backups, or enlarge the volume`
-      const next = `flotilla backup-verify ${shellWord(folder.location)}    finds the corrupt backups`
+      const next = `flotilla backup-verify ${shellPath(folder.location)}    finds the corrupt backups`
       return explain(error, folder, advice, [next])
     }
     case 'prune': {
@@ -158,6 +158,6 @@ async function explain(
   })
   if (remaining.length > LISTED_MAX) listed.unshift(`${remaining.length - LISTED_MAX} more`)
   const hint = `the volume of ${location} is full, or nearly so. Remaining backups: ${listed.join(', ') || 'none'}. ${advice}`
-  const list = remaining.length === 0 ? [] : [`flotilla backup-list ${shellWord(location)}`]
+  const list = remaining.length === 0 ? [] : [`flotilla backup-list ${shellPath(location)}`]
   return new CliError(error.exitCode, error.code, error.message, [...next, ...list], hint, error.reason)
 }

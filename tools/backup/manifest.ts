@@ -3,7 +3,7 @@
  * format is documented in docs/internals/backup-format.md.
  */
 
-import { shellWord } from '../cli/index.ts'
+import { shellPath } from '../cli/index.ts'
 import type { FileFormat } from '../transfer/bulk/read-chunks.ts'
 import { isClientKey, keyFromBase64 } from '../transfer/keys.ts'
 import { CorruptBackup, parseMetadata, writeMetadata } from './metadata-file.ts'
@@ -96,8 +96,8 @@ export async function readManifest(folder: Storage): Promise<Manifest> {
 function commandsWithoutManifest(folder: string, names: readonly string[]): readonly string[] {
   const hasChanges = names.some((name) => name.startsWith(CHANGES_PREFIX))
   const lines = names.some((name) => formatOfFile({ name }) === 'binary')
-    ? `flotilla backup-cat ${shellWord(folder)}/*.chunks${hasChanges ? ` ${shellWord(folder)}/*.ndjson.gz` : ''}`
-    : `cat ${shellWord(folder)}/*.ndjson.gz | gzip -dc`
+    ? `flotilla backup-cat ${shellPath(folder)}/*.chunks${hasChanges ? ` ${shellPath(folder)}/*.ndjson.gz` : ''}`
+    : `cat ${shellPath(folder)}/*.ndjson.gz | gzip -dc`
   if (!hasChanges) return [`${lines} | flotilla import -`]
   const tombstones = `'"deleted":true}$'`
   return [

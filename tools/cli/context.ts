@@ -2,6 +2,7 @@
 import type { Readable, Writable } from 'node:stream'
 import { type Clock, fileFailureCode } from '../../src/base/index.ts'
 import { fileError } from './file-error.ts'
+import { forTerminal } from './printable.ts'
 
 export type Signal = 'SIGINT' | 'SIGTERM' | 'SIGHUP'
 
@@ -29,15 +30,25 @@ export class ReaderFinished extends Error {}
 /**
  * Writes with backpressure, so that long output does not accumulate in memory. Rejects with `CliError` on failure,
  * except on standard error, where the failure could not be reported. Output to a closed pipe is discarded, so that the
- * command completes its work and exits with its own code.
+ * command completes its work and exits with its own code. A terminal receives control characters escaped, because any
+ * output may contain stored or remote text. Files and pipes receive the exact bytes.
  */
 export async function write(stream: Writable, data: string | Uint8Array): Promise<void> {
-  await deliver(stream, data)
+  await deliver(stream, forStream(stream, data))
+}
+
+/** Like `write`, but keeps control sequences. The caller passes stored or remote text through `forTerminal`. */
+export async function draw(stream: Writable, text: string): Promise<void> {
+  await deliver(stream, text)
 }
 
 /** Like `write`, but rejects with `ReaderFinished` at a closed pipe. Only for a command whose sole result is its output. */
 export async function writeOrEnd(stream: Writable, data: string | Uint8Array): Promise<void> {
-  if (!(await deliver(stream, data))) throw new ReaderFinished()
+  if (!(await deliver(stream, forStream(stream, data)))) throw new ReaderFinished()
+}
+
+function forStream(stream: Context['stdout'], data: string | Uint8Array): string | Uint8Array {
+  return stream.isTTY === true ? forTerminal(data) : data
 }
 
 /** Resolves to false if the data was discarded. */

@@ -1,9 +1,9 @@
 /** Building blocks shared by all commands. */
 
-export { shellWord } from '../../src/base/index.ts'
+export { shellOperands, shellOption, shellPath, shellWord } from '../../src/base/index.ts'
 export { CliError, EXIT, type ExitCode, UsageError } from './cli-error.ts'
 export { confirm, confirmOnTerminal } from './confirm.ts'
-export { type Context, isColoured, ReaderFinished, type Signal, write, writeOrEnd } from './context.ts'
+export { type Context, draw, isColoured, ReaderFinished, type Signal, write, writeOrEnd } from './context.ts'
 export { callData, type DataOptions } from './data.ts'
 export { type StreamedEvent, streamEvents } from './event-stream.ts'
 export { asFileError, fileError, rejectShellPath } from './file-error.ts'
@@ -24,7 +24,7 @@ export {
   shortBytes,
   shortDuration,
 } from './output.ts'
-export { forStream, printable } from './printable.ts'
+export { forTerminal, printable } from './printable.ts'
 export {
   type Elsewhere,
   isDuration,

@@ -6,18 +6,26 @@ export function printable(text: string, encoding: 'utf8' | 'base64' = 'utf8'): s
   if (encoding === 'utf8') return text.replace(UNPRINTABLE, escapeCharacter)
   const bytes = Buffer.from(text, 'base64')
   const decoded = utf8Decode(bytes)
-  if (decoded !== undefined) return printable(decoded)
-  return bytes.toString('latin1').replace(/[^ -~]/g, escapeCharacter)
+  return decoded === undefined ? printableBytes(bytes) : printable(decoded)
 }
 
-/** Escapes JSON or CSV for a terminal, in the notation of JSON. Files and pipes receive the exact text. */
-export function forStream({ isTTY }: { readonly isTTY?: boolean }, text: string): string {
-  if (isTTY !== true) return text
+/** Escapes whole lines in the notation of JSON, so that JSON stays valid. Tabs and line ends remain. */
+export function forTerminal(data: string | Uint8Array): string {
+  if (typeof data !== 'string') {
+    const decoded = utf8Decode(data)
+    return decoded === undefined ? printableBytes(Buffer.from(data)) : forTerminal(decoded)
+  }
   const escapeUnit = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`
-  return text.replace(UNPRINTABLE, (each) => (each === '\n' ? each : each.split('').map(escapeUnit).join('')))
+  return data.replace(UNPRINTABLE, (each, at: number) =>
+    each === '\t' || each === '\n' || data.startsWith('\r\n', at) ? each : each.split('').map(escapeUnit).join(''),
+  )
 }
 
 export const UNPRINTABLE = /[\p{Cc}\p{Cf}\p{Co}\p{Cs}\p{Zl}\p{Zp}]/gu
+
+function printableBytes(bytes: Buffer): string {
+  return bytes.toString('latin1').replace(/[^ -~]/g, escapeCharacter)
+}
 
 function escapeCharacter(character: string): string {
   const code = character.codePointAt(0) ?? 0

@@ -1,5 +1,5 @@
 /** A progress line on standard error, shown only on a terminal. */
-import { type Context, shortBytes, write } from './index.ts'
+import { type Context, draw, shortBytes } from './index.ts'
 import { RemainingTime } from './remaining-time.ts'
 
 export interface Progress {
@@ -45,13 +45,13 @@ export class ProgressLine {
     // Leave the last column empty. Many terminals wrap a full line, which could then not be cleared.
     const room = (stderr.columns ?? COLUMNS_DEFAULT) - 1
     const line = isKnown ? `${shareText(fraction, room - counts.length)}${counts}` : counts
-    await write(stderr, `${CLEAR_LINE}${line.slice(0, Math.max(0, room))}`)
+    await draw(stderr, `${CLEAR_LINE}${line.slice(0, Math.max(0, room))}`)
   }
 
   /** Must be called before other output is written. */
   async clear(): Promise<void> {
     const { stderr } = this.#context
-    if (stderr.isTTY === true) await write(stderr, CLEAR_LINE)
+    if (stderr.isTTY === true) await draw(stderr, CLEAR_LINE)
   }
 }
 

@@ -9,7 +9,6 @@ import { CliError, EXIT, UsageError } from './cli-error.ts'
 import { type Context, write } from './context.ts'
 import { HttpClient, type HttpClientOptions } from './http-client.ts'
 import { type Column, csvHeader, csvLine, FORMATS, type Format, formatJson } from './output.ts'
-import { forStream } from './printable.ts'
 import { withTarget } from './suggestion.ts'
 import { type ClientTls, readClientTls } from './tls-files.ts'
 
@@ -142,7 +141,7 @@ export async function printResult<Item>(context: Context, format: Format, result
     return
   }
   const text = formatted(result, format)
-  if (text !== '') await write(context.stdout, `${format === 'table' ? text : forStream(context.stdout, text)}\n`)
+  if (text !== '') await write(context.stdout, `${text}\n`)
 }
 
 function formatted<Item>({ document, items, columns, table }: Result<Item>, format: Exclude<Format, 'raw'>): string {

@@ -8,7 +8,7 @@ import path from 'node:path'
 import { type Clock, sleep, type Timer } from '../../src/base/index.ts'
 import { type Broker, BrokerListenError, startBroker } from '../../src/broker/index.ts'
 import { IDENTIFIER, IDENTIFIER_EXPECTED, withoutCredentials } from '../../src/config/index.ts'
-import { CliError, type Context, EXIT, isColoured, shellWord, UsageError, write } from '../cli/index.ts'
+import { CliError, type Context, EXIT, isColoured, shellPath, UsageError, write } from '../cli/index.ts'
 import { type ChildEnd, ChildStore } from './child-store.ts'
 import { HOST, probePort } from './ports.ts'
 
@@ -172,7 +172,7 @@ function exitNotice(store: ChildStore, end: ChildEnd, running: number, command: 
     running >= 2
       ? 'The other stores keep serving.'
       : 'The cluster has no quorum, so requests fail until two stores are running.'
-  return `\n${store.id} exited (${how})${why}. ${rest} To restart it, run this in another terminal:\n  ${command} start -c ${store.configFile}\n`
+  return `\n${store.id} exited (${how})${why}. ${rest} To restart it, run this in another terminal:\n  ${command} start -c ${shellPath(store.configFile)}\n`
 }
 
 /** Formats a log line if it is a warning or an error, and otherwise returns undefined. */
@@ -219,7 +219,7 @@ class Demo {
     this.#steps.end()
     if (ready !== 'ready') return EXIT.ok
     for (const store of this.#stores) void this.#reportEnd(store)
-    this.#print(
+    this.#context.stdout.write(
       welcome(
         {
           version: this.#options.version,
@@ -369,7 +369,7 @@ class Demo {
         EXIT.failed,
         'STORE_LOCKED',
         `a cluster named ${cluster} already uses this broker: ${reason.replace(/^STORE_LOCKED: /, '')}`,
-        [`flotilla demo --cluster ${cluster}-2 --dir ${shellWord(directory)} --port ${port}`],
+        [`flotilla demo --cluster ${cluster}-2 --dir ${shellPath(directory)} --port ${port}`],
       )
     }
     return new CliError(EXIT.failed, 'NOT_READY', `store ${store.id} did not start: ${reason}`, [
@@ -386,7 +386,7 @@ class Demo {
 
   /** Does not wait for the write, because the output may have no reader. */
   #print(text: string): void {
-    this.#context.stdout.write(text)
+    write(this.#context.stdout, text).catch(() => {})
   }
 
   #pause(delayMs = POLL_INTERVAL_MS): Promise<void> {

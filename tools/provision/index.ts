@@ -11,7 +11,7 @@ import { randomBytes } from 'node:crypto'
 import { rmSync } from 'node:fs'
 import path from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
-import { CliError, EXIT, shellWord, UsageError } from '../cli/index.ts'
+import { CliError, EXIT, shellPath, shellWord, UsageError } from '../cli/index.ts'
 import { hashOf, newToken } from '../commands/config/token.ts'
 import {
   checkAuthority,
@@ -134,7 +134,7 @@ export async function addHost(
   const authority = await readAuthority(folder)
   if (expiryOf(authority).getTime() <= lifetime.nowMs)
     throw new CliError(EXIT.failed, 'INVALID_ARGUMENT', `${path.join(folder, 'ca.crt')} has expired`, [
-      `flotilla cluster renew ${shellWord(folder)} --out NEW_FOLDER`,
+      `flotilla cluster renew ${shellPath(folder)} --out NEW_FOLDER`,
     ])
   const pair = await issue(authority, member.store, validFor(lifetime.days, lifetime.nowMs), namesOf(inventory, member))
   const target = path.join(folder, member.store)
@@ -148,7 +148,7 @@ export async function addHost(
   const isReused = before.members.some((other) => other.host === member.host)
   const clear = `On ${member.host}, stop the old services and move their files aside:\n  sudo systemctl stop flotilla flotilla-nats\n  sudo mv -T /etc/flotilla /etc/flotilla.${replaced}\n  sudo mv -T /var/lib/flotilla /var/lib/flotilla.${replaced}`
   const update = `Replace the first line of ${path.join(folder, 'admin.env')} with:\n  export FLOTILLA_ENDPOINT=${shellWord(endpointsOf(inventory))}`
-  const spread = `Put the new names in the certificates of the other hosts:\n  flotilla cluster renew ${shellWord(folder)} --out NEW_FOLDER`
+  const spread = `Put the new names in the certificates of the other hosts:\n  flotilla cluster renew ${shellPath(folder)} --out NEW_FOLDER`
   const result = resultOf(folder, inventory, authority, lifetime, [
     ...(isReused ? [clear] : []),
     ...installationSteps(inventory),

@@ -2,6 +2,7 @@
  * The detail page of a store: state, replicas, replication lag and actions. Process metrics are available only if this
  * store serves the console.
  */
+
 import { allShards, allStores, type Responder } from '../api/cluster.ts'
 import type { Decision, Shard, Store } from '../api/shapes.ts'
 import { Loaded } from '../app/loaded.ts'
@@ -9,6 +10,7 @@ import type { Context, Page } from '../app/page.ts'
 import { link, Place, type Route } from '../app/route.ts'
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
 import { type Action, act, type Plan } from '../parts/actions/action.ts'
+import { separated } from '../parts/actions/command.ts'
 import { paletteOf } from '../parts/charts/palette.ts'
 import { strip } from '../parts/charts/strip.ts'
 import { decisionList } from '../parts/cluster/decisions.ts'
@@ -260,7 +262,7 @@ type Change = 'drain' | 'decommission' | 'recommission'
 
 function change(store: Store, kind: Change): Plan {
   const path = `admin/stores/${encodeURIComponent(store.id)}/${kind}`
-  return { method: 'POST', path, command: ['store', kind, store.id] }
+  return { method: 'POST', path, command: ['store', kind, ...separated([store.id])] }
 }
 
 function storeChangeAction(store: Store, kind: Change): Action {
@@ -307,7 +309,12 @@ function labelsAction(store: Store): Action {
       const args = Object.entries(patch).map(([name, value]) => `${name}=${value ?? ''}`)
       if (args.length === 0) return 'The labels are unchanged.'
       const path = `admin/stores/${encodeURIComponent(store.id)}`
-      return { method: 'PATCH', path, json: { labels: patch }, command: ['store', 'label', store.id, ...args] }
+      return {
+        method: 'PATCH',
+        path,
+        json: { labels: patch },
+        command: ['store', 'label', ...separated([store.id, ...args])],
+      }
     },
     preview: (response) => h('p', 'The labels will be ', labelList((response as Store).labels), '.'),
   }
@@ -321,7 +328,7 @@ function forgetAction(store: Store, onForgotten: () => void): Action {
     about: 'Deletes the record of a store that never joined or has been removed. Its data directory cannot rejoin.',
     verb: 'Forget',
     isDangerous: true,
-    plan: () => ({ method: 'DELETE', path, command: ['store', 'forget', store.id] }),
+    plan: () => ({ method: 'DELETE', path, command: ['store', 'forget', ...separated([store.id])] }),
     done: onForgotten,
     preview: () => h('p', 'The store will be removed from the list.'),
   }

@@ -87,8 +87,14 @@ function planCreation({ name = '', role = '', prefix = '', limit = '', days = ''
       ...(limit && { rate: Number(limit) }),
       ...(days && { expiresIn: Number(days) * 86_400 }),
     },
-    command: ['token', 'create', name, ...flags.filter(([, value]) => value !== '').flat()],
+    command: ['token', 'create', name, ...flags.flatMap(optionWords)],
   }
+}
+
+/** The CLI would read a separate value such as `-old` as its global option `-o`. */
+function optionWords([flag, value]: readonly [string, string]): string[] {
+  if (value === '') return []
+  return value.startsWith('-') ? [`${flag}=${value}`] : [flag, value]
 }
 
 function revocation(name: string): Action {

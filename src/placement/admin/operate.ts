@@ -14,6 +14,7 @@ import {
   type StoreOperator,
   storeById,
 } from '../../../shard-map/index.ts'
+import { shellOperands } from '../../base/index.ts'
 import {
   type ClusterConfig,
   type ConfigChange,
@@ -422,7 +423,7 @@ function storeUnknown(id: StoreId): ErrorValue {
 
 /** The error for a request that the store's current state does not allow. */
 function storeConflict(id: StoreId, message: string): ErrorValue {
-  return errorValue('OPERATOR_CONFLICT', message, { hint: `flotilla store show ${id}` })
+  return errorValue('OPERATOR_CONFLICT', message, { hint: `flotilla store show ${shellOperands(id)}` })
 }
 
 function outcomeUnknown(description: string): ErrorValue {

@@ -5,7 +5,7 @@
 
 import { randomUUID } from 'node:crypto'
 import type { Key } from '../../../shard-map/index.ts'
-import { CliError, displayKey, EXIT, keyOf, printable, type Session, shellWord, write } from '../../cli/index.ts'
+import { CliError, displayKey, EXIT, keyOf, printable, type Session, shellPath, write } from '../../cli/index.ts'
 import { withRetries } from '../../cli/retry.ts'
 import { presplit } from '../../transfer/bulk/presplit.ts'
 import {
@@ -190,7 +190,7 @@ async function progressToResume(
     EXIT.usage,
     'INVALID_ARGUMENT',
     `a restore of ${source.location} was interrupted at ${percent} %`,
-    [`${command} --resume`, `rm ${shellWord(checkpoint.path)}    to start over`],
+    [`${command} --resume`, `rm ${shellPath(checkpoint.path)}    to start over`],
   )
 }
 

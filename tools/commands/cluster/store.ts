@@ -13,6 +13,7 @@ import {
   percentEncode,
   printable,
   type Session,
+  shellOperands,
   shortBytes,
   shortDuration,
   UsageError,
@@ -114,7 +115,7 @@ function addStoreChanges<Document>(
         await confirm(registry.context, isSafe || yes === true, `permanently decommission store ${id}`)
         await requestOperator(registry, command, flags, {
           start: (admin, options) => admin[name](id, options),
-          inspectCommand: `flotilla store show ${id}`,
+          inspectCommand: `flotilla store show ${shellOperands(id)}`,
         })
       })
   }

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, statSync } from 'node:fs'
 import { brokerCredentials, lacksBrokerCredentials, loadConfig } from '../../../src/config/index.ts'
 import { configurationError } from '../../cli/configuration-error.ts'
-import { shellWord, UsageError } from '../../cli/index.ts'
+import { shellPath, UsageError } from '../../cli/index.ts'
 import { type InitFlags, textsOf } from './init-settings.ts'
 
 type Texts = Readonly<Record<string, string>>
@@ -30,7 +30,7 @@ function isFile(file: string): boolean {
 
 function copiedCredentials(file: string): Texts {
   const loaded = loadConfig({ file, env: {} })
-  if (!loaded.ok) throw configurationError(loaded.errors, [`flotilla config validate ${shellWord(file)}`])
+  if (!loaded.ok) throw configurationError(loaded.errors, [`flotilla config validate ${shellPath(file)}`])
   const credentials = Object.entries(brokerCredentials(loaded.config.transport))
   if (credentials.length === 0)
     throw new UsageError(`--credentials-from must name a file with broker credentials, but ${file} has none`)

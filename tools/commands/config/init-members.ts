@@ -3,7 +3,7 @@
  * placeholder, or is named as one that differs between stores. None is dropped silently.
  */
 import { type Config, SETTINGS, settingFromText } from '../../../src/config/index.ts'
-import { shellWord } from '../../cli/index.ts'
+import { shellPath, shellWord } from '../../cli/index.ts'
 import { type InitFlags, pairOf, textsOf } from './init-settings.ts'
 
 export interface OtherMembers {
@@ -39,7 +39,7 @@ export function otherMembers(
   const isHere = host === 'localhost' || host === '::1' || host.startsWith('127.')
   const { words, notes } = sharedFlags(config, flags)
   notes.push(...shared)
-  if (hasAddedCredentials) words.push('--credentials-from', isHere ? file : 'COPY')
+  const credentials = hasAddedCredentials ? ` --credentials-from ${isHere ? shellPath(file) : 'COPY'}` : ''
   if (hasAddedCredentials && !isHere) notes.push(`Replace COPY with the path of a copy of ${file}, which is secret.`)
   const certificate = Object.keys(textsOf(flags)).filter((name) => CERTIFICATE.test(name))
   if (!isHere && gateway.tls && certificate.length > 0) {
@@ -51,7 +51,8 @@ export function otherMembers(
     if (other === place) return []
     // Stores on one machine need distinct ports and files. The address of a remote store is not known here.
     const listen = isHere ? text.replace(/[0-9]+$/, String(port + (port === 0 ? 0 : other - place))) : 'HOST:PORT'
-    return [isHere ? `${folder}${id}.yaml` : file, '--id', id, ...words, '--listen', listen].map(shellWord).join(' ')
+    const options = ['--id', id, ...words].map(shellWord).join(' ')
+    return `${shellPath(isHere ? `${folder}${id}.yaml` : file)} ${options}${credentials} --listen ${shellWord(listen)}`
   })
   return { commands, notes }
 }

@@ -16,7 +16,7 @@ import {
   fileError,
   outputFormat,
   printResult,
-  shellWord,
+  shellPath,
   UsageError,
   write,
 } from '../../cli/index.ts'
@@ -186,17 +186,19 @@ function writeError(file: string, error: NodeJS.ErrnoException): Error {
   switch (error.code) {
     case 'EEXIST':
       return failed('INVALID_ARGUMENT', `${file} already exists and was not changed`, [
-        `flotilla config validate ${file}`,
+        `flotilla config validate ${shellPath(file)}`,
         'flotilla init OTHER_FILE',
         'flotilla init --force',
       ])
     case 'ENOENT':
     case 'ENOTDIR':
       return failed('INVALID_ARGUMENT', `directory ${path.dirname(file)} does not exist`, [
-        `mkdir -p ${path.dirname(file)}`,
+        `mkdir -p ${shellPath(path.dirname(file))}`,
       ])
     case 'EISDIR':
-      return failed('INVALID_ARGUMENT', `${file} is a directory`, [`flotilla init ${path.join(file, 'flotilla.yaml')}`])
+      return failed('INVALID_ARGUMENT', `${file} is a directory`, [
+        `flotilla init ${shellPath(path.join(file, 'flotilla.yaml'))}`,
+      ])
     default:
       return fileError('written', file, error)
   }
@@ -260,7 +262,7 @@ function resultOf(
     store: config.store.id,
     address: config.gateway.listen.text,
     warnings: warnings.map(withFlagNames).map(withCredentialsFlag),
-    next: `${program} start -c ${shellWord(file)}`,
+    next: `${program} start -c ${shellPath(file)}`,
     others: commands.map((words) => `${program} init ${words}`),
     notes,
     ...(isDryRun ? { content: text } : {}),

@@ -5,7 +5,6 @@ import type { MissingStoreDocument } from '../../../src/gateway/documents/index.
 import {
   CliError,
   EXIT,
-  forStream,
   percentEncode,
   printable,
   type Session,
@@ -85,14 +84,13 @@ async function streamOnce<Item>(
   isEnough: () => boolean,
 ): Promise<void> {
   const { stdout } = session.context
-  const isEscaped = session.format !== 'table' && session.format !== 'raw'
   for await (const event of streamEvents(session.client, path, last.id)) {
     if (event.type === 'missing')
       await warnAboutMissingStores(session, [JSON.parse(event.data) as MissingStoreDocument])
     if (event.type === 'warning') await warn(session, JSON.parse(event.data).warning)
     if (event.id === undefined) continue
     const text = print(JSON.parse(event.data) as Item, event)
-    if (text !== undefined) await writeOrEnd(stdout, `${isEscaped ? forStream(stdout, text) : text}\n`)
+    if (text !== undefined) await writeOrEnd(stdout, `${text}\n`)
     last.id = event.id
     if (isEnough()) return
   }

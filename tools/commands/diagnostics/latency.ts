@@ -4,6 +4,7 @@ import {
   CliError,
   type ClientRequest,
   type Column,
+  draw,
   EXIT,
   formatTable,
   keyArgument,
@@ -11,7 +12,6 @@ import {
   parseWhole,
   percentEncode,
   type Session,
-  write,
 } from '../../cli/index.ts'
 import { type Latencies, latenciesOf, latencyColumns } from '../../cli/percentiles.ts'
 import { dataShards, firstKeyOf, type ShardRange } from '../../cli/shard-ranges.ts'
@@ -77,7 +77,7 @@ async function measureAll(session: Session, count: number, writeKey: Uint8Array 
   const { stderr } = session.context
   const measured: Measured[] = []
   for (const [position, shard] of shards.entries()) {
-    if (stderr.isTTY === true) await write(stderr, `\r\u001b[Kshard ${position + 1} of ${shards.length}`)
+    if (stderr.isTTY === true) await draw(stderr, `\r\u001b[Kshard ${position + 1} of ${shards.length}`)
     const path = keyPath(firstKeyOf(shard))
     measured.push(await measure(session, shard, 'get', count, { method: 'GET', path }))
     measured.push(
@@ -89,7 +89,7 @@ async function measureAll(session: Session, count: number, writeKey: Uint8Array 
     const body = Buffer.from('written by flotilla latency', 'utf8')
     measured.push(await measure(session, shard, 'put', count, { method: 'PUT', path: keyPath(writeKey), body }))
   }
-  if (stderr.isTTY === true) await write(stderr, '\r\u001b[K')
+  if (stderr.isTTY === true) await draw(stderr, '\r\u001b[K')
   return measured
 }
 

@@ -9,8 +9,10 @@ import type { ShardDocument, StatusDocument, StoreDocument } from '../../../src/
 import {
   CliError,
   displayBound,
+  draw,
   EXIT,
   formatTable,
+  forTerminal,
   known,
   knownOrLast,
   parseDuration,
@@ -20,7 +22,6 @@ import {
   shortBytes,
   shortDuration,
   UsageError,
-  write,
   writeOrEnd,
 } from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
@@ -131,13 +132,13 @@ async function watchOnTerminal(
   onSignal(leave)
   keys?.setRawMode(true)
   keys?.on('data', onKey)
-  await write(stdout, ENTER)
+  await draw(stdout, ENTER)
   try {
     for (let number = 0; number < count && !isLeft; number++) {
       if (number > 0) page = await refresh(session, weight)
-      await write(
+      await draw(
         stdout,
-        `${HOME}${page.split('\n').join(`${CLEAR_REST_OF_LINE}\n`)}${CLEAR_REST_OF_LINE}${CLEAR_BELOW}`,
+        `${HOME}${forTerminal(page).split('\n').join(`${CLEAR_REST_OF_LINE}\n`)}${CLEAR_REST_OF_LINE}${CLEAR_BELOW}`,
       )
       if (number + 1 < count) await Promise.race([sleep(session.context.clock, intervalMs), left])
     }
@@ -145,7 +146,7 @@ async function watchOnTerminal(
     keys?.off('data', onKey)
     keys?.setRawMode(false)
     keys?.pause()
-    await write(stdout, LEAVE)
+    await draw(stdout, LEAVE)
   }
 }
 

@@ -12,7 +12,6 @@ import {
   csvHeader,
   csvLine,
   formatTable,
-  forStream,
   parseWhole,
   type Session,
   writeOrEnd,
@@ -94,7 +93,6 @@ async function scan(session: Session, options: ScanOptions): Promise<void> {
   const items: EntryDocument[] = []
   let cursor: string | null = null
   let isFirst = true
-  const print = (text: string) => writeOrEnd(stdout, forStream(stdout, text))
   // An interactive command reports a failure at once instead of retrying.
   for await (const page of scanPages(session, { ...options, retry: (request) => request() })) {
     cursor = page.next
@@ -104,11 +102,11 @@ async function scan(session: Session, options: ScanOptions): Promise<void> {
         items.push(...page.items)
         break
       case 'ndjson':
-        await print(page.items.map((item) => `${JSON.stringify(item)}\n`).join(''))
+        await writeOrEnd(stdout, page.items.map((item) => `${JSON.stringify(item)}\n`).join(''))
         break
       case 'csv': {
         const header = isFirst ? `${csvHeader(columns)}\n` : ''
-        await print(header + page.items.map((item) => `${csvLine(item, columns)}\n`).join(''))
+        await writeOrEnd(stdout, header + page.items.map((item) => `${csvLine(item, columns)}\n`).join(''))
         break
       }
       case 'raw':

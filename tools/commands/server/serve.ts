@@ -7,7 +7,7 @@ import { AssertionFailure, sleep } from '../../../src/base/index.ts'
 import type { Config, LoadOptions, LoadResult } from '../../../src/config/index.ts'
 import type { Reload, RunningNode } from '../../../src/node/index.ts'
 import { configurationError } from '../../cli/configuration-error.ts'
-import { CliError, type Context, EXIT, type Signal, UsageError } from '../../cli/index.ts'
+import { CliError, type Context, EXIT, type Signal, UsageError, write } from '../../cli/index.ts'
 import type { Registry } from '../registry.ts'
 
 export interface ServerKind {
@@ -83,7 +83,7 @@ function effectiveConfig(
     isWithoutStore: noun === 'gateway',
   })
   if (!loaded.ok) throw configurationError(loaded.errors)
-  for (const warning of loaded.warnings) context.stderr.write(`warning: ${warning}\n`)
+  for (const warning of loaded.warnings) void write(context.stderr, `warning: ${warning}\n`)
   return loaded
 }
 
@@ -142,7 +142,7 @@ function reload(apply: Reload, load: () => Loaded, context: Context): void {
     if (!(error instanceof CliError)) throw error
     refused = error.message
   }
-  if (refused !== undefined) context.stderr.write(`error: the configuration was not reloaded: ${refused}\n`)
+  if (refused !== undefined) void write(context.stderr, `error: the configuration was not reloaded: ${refused}\n`)
 }
 
 /** Converts startup failures to CLI errors, and rethrows programmer errors. */

@@ -15,7 +15,6 @@ import {
   displayJsonKey,
   displayKey,
   type Format,
-  forStream,
   type JsonKey,
   jsonKey,
   printable,
@@ -205,7 +204,7 @@ async function printDifferences(
   const flush = async (): Promise<void> => {
     if (text === '') return
     if (context.stdout.isTTY === true) await progress.clear()
-    await writeOrEnd(context.stdout, forStream(context.stdout, text))
+    await writeOrEnd(context.stdout, text)
     text = ''
   }
   try {

@@ -11,6 +11,7 @@ import {
   type ExitCode,
   printable,
   type Session,
+  shellPath,
   shellWord,
   UsageError,
   write,
@@ -138,7 +139,7 @@ function undecided({ location }: Catalog['repository'], exitCode: ExitCode, prob
     exitCode,
     exitCode === EXIT.notFound ? 'INVALID_ARGUMENT' : 'PRECONDITION_FAILED',
     printable(`${location} ${problem}`),
-    [`flotilla backup-list ${shellWord(location)}`],
+    [`flotilla backup-list ${shellPath(location)}`],
     'choose one with --from-cluster and its name or id',
   )
 }

@@ -14,7 +14,8 @@ import {
   csvLine,
   parseWhole,
   type Session,
-  shellWord,
+  shellOption,
+  shellPath,
   shortBytes,
   UsageError,
   write,
@@ -116,8 +117,8 @@ function commandOf(location: string, command: Command): string {
   const own = command.options.map((option) => option.name()).filter((name) => name !== 'keep')
   const flags = ['output', 'timeout', ...own]
     .filter((name) => command.getOptionValueSourceWithGlobals(name) === 'cli')
-    .flatMap((name) => (typeof values[name] === 'string' ? [`--${name}`, values[name]] : `--${name}`))
-  return `flotilla backup ${[location, ...flags].map(shellWord).join(' ')}`
+    .map((name) => (typeof values[name] === 'string' ? shellOption(`--${name}`, values[name]) : `--${name}`))
+  return `flotilla backup ${[shellPath(location), ...flags].join(' ')}`
 }
 
 /**

@@ -16,7 +16,7 @@ import {
   displayBound,
   EXIT,
   type Session,
-  shellWord,
+  shellPath,
   UsageError,
   write,
   writeOrEnd,
@@ -149,7 +149,7 @@ async function exportToFile(
     const failure = error instanceof CliError ? error : asFileError(error, path)
     if (failure === undefined) throw error
     const { exitCode, code, message, hint } = failure
-    throw new CliError(exitCode, code, message, [resumeCommand(prefix, shellWord(path))], hint)
+    throw new CliError(exitCode, code, message, [resumeCommand(prefix, shellPath(path))], hint)
   } finally {
     await file.close()
   }
@@ -177,7 +177,7 @@ async function openOutputFile(path: string, prefix: Uint8Array, isResumed: boole
   } catch (error) {
     if (fileFailureCode(error) !== 'EEXIST') throw asFileError(error, path) ?? error
     throw new CliError(EXIT.usage, 'INVALID_ARGUMENT', `${path} already exists`, [
-      `${resumeCommand(prefix, shellWord(path))}    resume the export`,
+      `${resumeCommand(prefix, shellPath(path))}    resume the export`,
     ])
   }
 }
@@ -190,7 +190,7 @@ function resumeCommand(prefix: Uint8Array, file: string): string {
 function shownPrefix(prefix: Uint8Array): readonly string[] {
   if (prefix.length === 0) return []
   const text = Buffer.from(prefix)
-  return /^[\w:/.-]+$/.test(text.toString('latin1'))
+  return /^(?!-)[\w:/.-]+$/.test(text.toString('latin1'))
     ? [text.toString('latin1')]
     : [text.toString('base64'), '--key-base64']
 }

@@ -16,7 +16,7 @@ import {
   fileError,
   printable,
   type Session,
-  shellWord,
+  shellPath,
   UsageError,
   write,
 } from '../../cli/index.ts'
@@ -244,7 +244,7 @@ async function importFile(session: Session, file: string, options: ImportOptions
     const sentence = `an import of ${file}${saved.ifAbsent ? ' with --if-absent' : ''} was interrupted at ${percent} %`
     throw new CliError(EXIT.usage, 'INVALID_ARGUMENT', sentence, [
       `${importCommand(file, options.ifAbsent || saved.ifAbsent)} --resume`,
-      `rm ${shellWord(checkpoint.path)}                    to start over`,
+      `rm ${shellPath(checkpoint.path)}                    to start over`,
     ])
   }
   let exporter: Exporter | undefined
@@ -406,11 +406,11 @@ function warnOnce({ context }: Session): (message: string) => void {
 }
 
 function importCommand(file: string, ifAbsent: boolean): string {
-  return `flotilla import ${shellWord(file)}${ifAbsent ? ' --if-absent' : ''}`
+  return `flotilla import ${shellPath(file)}${ifAbsent ? ' --if-absent' : ''}`
 }
 
 function sourceName(file: string): string {
-  return file === '-' ? 'FILE' : shellWord(file)
+  return file === '-' ? 'FILE' : shellPath(file)
 }
 
 /** `rest` describes what happened to the other lines. */
@@ -431,6 +431,6 @@ async function sizeOf(file: string): Promise<number> {
     throw fileError('read', file, error)
   }
   throw new CliError(EXIT.failed, 'INVALID_ARGUMENT', `${file} must be a regular file`, [
-    `flotilla import - < ${shellWord(file)}`,
+    `flotilla import - < ${shellPath(file)}`,
   ])
 }

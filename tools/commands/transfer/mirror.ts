@@ -1,7 +1,7 @@
 /** `flotilla mirror FROM TO`: replicates a cluster asynchronously to a standby cluster. */
 import { type Command, Option } from 'commander'
 import { LIMITS } from '../../../src/base/index.ts'
-import { CliError, EXIT, readClientTls, Session, shellWord, UsageError } from '../../cli/index.ts'
+import { CliError, EXIT, readClientTls, Session, shellOption, shellWord, UsageError } from '../../cli/index.ts'
 import { StopRequest } from '../../cli/stop-request.ts'
 import { examples, type Registry } from '../registry.ts'
 
@@ -86,8 +86,8 @@ async function mirror(
 /** Completes the suggested commands. Without its prefix, `--replace` would apply to the whole target. */
 function withArguments(error: CliError, from: string, to: string, prefix: string): CliError {
   const next = error.next.map((line) => {
-    const scope = prefix === '' || line.includes(' --prefix ') ? [] : ['--prefix', prefix]
-    return line.replace('FROM TO', () => [from, to, ...scope].map(shellWord).join(' '))
+    const scope = prefix === '' || line.includes(' --prefix ') ? [] : [shellOption('--prefix', prefix)]
+    return line.replace('FROM TO', () => [shellWord(from), shellWord(to), ...scope].join(' '))
   })
   return new CliError(error.exitCode, error.code, error.message, next, error.hint)
 }

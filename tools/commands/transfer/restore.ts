@@ -28,7 +28,8 @@ import {
   printable,
   rejectShellPath,
   type Session,
-  shellWord,
+  shellOption,
+  shellPath,
   UsageError,
   write,
 } from '../../cli/index.ts'
@@ -192,18 +193,20 @@ function modeOf({ ifAbsent, replace, overwrite }: RestoreFlags): RestoreMode {
 function commandOf({ location, takenAt, replay }: Source, flags: RestoreFlags): string {
   const mode = modeOf(flags)
   const words = [
-    location,
-    ...(replay === undefined ? [] : ['--at', takenAt]),
-    ...(replay === undefined || flags.fromCluster === undefined ? [] : ['--from-cluster', flags.fromCluster]),
-    ...(flags.prefix === undefined ? [] : ['--prefix', flags.prefix]),
-    ...(flags.into === undefined ? [] : ['--into', flags.into]),
+    shellPath(location),
+    ...(replay === undefined ? [] : [shellOption('--at', takenAt)]),
+    ...(replay === undefined || flags.fromCluster === undefined
+      ? []
+      : [shellOption('--from-cluster', flags.fromCluster)]),
+    ...(flags.prefix === undefined ? [] : [shellOption('--prefix', flags.prefix)]),
+    ...(flags.into === undefined ? [] : [shellOption('--into', flags.into)]),
     ...(mode === 'empty' ? [] : [`--${mode}`]),
-    ...(flags.toDir === undefined ? [] : ['--to-dir', flags.toDir]),
-    ...(flags.engine === undefined ? [] : ['--engine', flags.engine]),
+    ...(flags.toDir === undefined ? [] : [shellOption('--to-dir', flags.toDir)]),
+    ...(flags.engine === undefined ? [] : [shellOption('--engine', flags.engine)]),
     ...(flags.salvage === true ? ['--salvage'] : []),
     ...(flags.dryRun === true ? ['--dry-run'] : []),
   ]
-  return `flotilla restore ${words.map(shellWord).join(' ')}`
+  return `flotilla restore ${words.join(' ')}`
 }
 
 function describe({ created, overwritten, kept, deleted, changed, equal, newer }: Partial<Effect>): string {

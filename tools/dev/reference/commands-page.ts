@@ -13,7 +13,8 @@ Run the CLI as \`flotilla\` if the package is installed, or as \`node dist/tools
 any gateway over HTTP.
 
 - **Output** is a table on a terminal and JSON when piped, except that a piped \`get\` writes only the raw value. Choose a
-  format with \`-o table|json|csv|ndjson|raw\`. \`NO_COLOR\` disables colours.
+  format with \`-o table|json|csv|ndjson|raw\`. \`NO_COLOR\` disables colours. A terminal receives control characters
+  escaped in every format, including \`raw\`. Files and pipes receive the exact bytes.
 - **Errors** go to standard error, with a [code](errors.md), a message and a suggested command.
 - **Irreversible actions** ask for confirmation, and require \`-y\` in scripts. \`--dry-run\` previews a change.
 - **\`--wait\`** waits for an operator to finish. Set a limit with, for example, \`--wait 5m\`.

@@ -180,7 +180,7 @@ function retrying(session: Session, source: Source): Source {
   const retry = <Result>(work: () => Promise<Result>): Promise<Result> => {
     let failures = 0
     const failed = ({ message }: CliError): void => {
-      if (++failures === 2) session.context.stderr.write(`warning: ${message}; retrying\n`)
+      if (++failures === 2) void write(session.context.stderr, `warning: ${message}; retrying\n`)
     }
     return withinTimeout(session, source, withRetries(session, work, { attemptsMax: ATTEMPTS_MAX, failed }))
   }

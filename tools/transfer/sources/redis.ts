@@ -2,7 +2,7 @@
 import { type Redis, ReplyError } from 'ioredis'
 import type { Key } from '../../../shard-map/index.ts'
 import { type Clock, present } from '../../../src/base/index.ts'
-import { CliError, EXIT, printable } from '../../cli/index.ts'
+import { CliError, EXIT, printable, shellWord } from '../../cli/index.ts'
 import type { Identity } from '../identity.ts'
 import { Changes, type Entry, type KeyPage, type Source } from '../source.ts'
 import { type RedisAccess, RedisConnections } from './redis-connections.ts'
@@ -114,7 +114,7 @@ export class RedisSource implements Source {
     if (Array.isArray(setting) && !['K', 'A'].every((flag) => String(setting[1]).includes(flag)))
       throw new CliError(EXIT.failed, 'INVALID_ARGUMENT', 'Redis must send keyspace notifications to be followed', [
         'redis-cli config set notify-keyspace-events KA    on every primary',
-        `flotilla migrate redis ${shown} --once    copy without following`,
+        `flotilla migrate redis ${shellWord(shown)} --once    copy without following`,
       ])
     const subscriber = await connections.connect(node.options)
     const channel = `__keyspace@${database}__:`

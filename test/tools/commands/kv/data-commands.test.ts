@@ -30,6 +30,24 @@ test('a piped get prints only the raw bytes', async () => {
   assert.deepEqual([exitCode, bytes, stderr], [0, value, ''])
 })
 
+test('raw output is escaped for a terminal, and exact for a pipe', async () => {
+  for (const [value, shown] of [
+    [Buffer.from('é\x9b2J\x1b[2J\r\u202e\t\r\n'), 'é\\u009b2J\\u001b[2J\\u000d\\u202e\t\r\n'],
+    [Buffer.from([0x61, 0x9b, 0x1b]), 'a\\x9b\\x1b'],
+  ] as const) {
+    gateway.put('k', value)
+    assert.equal((await flotilla(['get', 'k', '-o', 'raw'], { isTerminal: true })).stdout, shown)
+    assert.deepEqual((await flotilla(['get', 'k', '-o', 'raw'])).bytes, value)
+  }
+})
+
+test('export and errors send no control characters to a terminal', async () => {
+  gateway.put('k', '\x9b')
+  assert.match((await flotilla(['export'], { isTerminal: true })).stdout, /"value":"\\u009b"/)
+  assert.match((await flotilla(['export'])).stdout, /"value":"\x9b"/)
+  assert.match((await flotilla(['get', 'k', '-o', '\x9b'], { isTerminal: true })).stderr, /"\\u009b"/)
+})
+
 test('get supports every output format', async () => {
   gateway.put('k', 'a,"b"\n')
   const revision = gateway.records.get('k')?.revision

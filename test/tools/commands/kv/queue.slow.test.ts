@@ -104,7 +104,7 @@ test('discovery lists the queues that were stored without a leader, from then on
   assert.deepEqual([await names(), await names('--discover'), await names()], [[], found, found])
 })
 
-test('CSV and JSON send no control characters to a terminal, and the exact text to a pipe', async (t) => {
+test('a terminal receives no control characters in any format, and a pipe the exact text', async (t) => {
   const { base } = await startStore(t)
   await using db = await connect(base)
   const queue = new Queue(db, 'q')
@@ -115,7 +115,7 @@ test('CSV and JSON send no control characters to a terminal, and the exact text 
     ['queue', 'dead', 'q'],
     ['scan', 'q/dead/'],
   ])
-    for (const format of ['csv', 'json', 'ndjson']) {
+    for (const format of ['csv', 'json', 'ndjson', 'raw']) {
       const { stdout } = await run([...words, '-o', format, '-e', base], { isTerminal: true })
       assert.match(stdout, /a\\u001b\[2J\\u009b\\u202e\\udb40\\udc41/, format)
     }
