@@ -245,7 +245,7 @@ async function handleError(
     // Excess arguments are not repeated, because they are usually the words of an unquoted value.
     const message =
       error.code === 'commander.excessArguments' ? error.message.replace(/(got \d+):.*/s, '$1.') : error.message
-    const sentence = printable(message.replace(/^error: /, '').replace(/\s*\n\s*/g, ' '))
+    const sentence = printable(message.replace(/^error: /, '').replace(/(?<!\s)\s*\n\s*/g, ' '))
     await printError(context, new CliError(EXIT.usage, 'INVALID_ARGUMENT', sentence, [helpCommand(program, words)]))
     return EXIT.usage
   }

@@ -6,7 +6,7 @@ const DURATION = /^(?:[0-9]+(?:\.[0-9]+)?(?:ms|s|m|h|d))+$/
 export function durationToMs(text: string): number {
   if (!DURATION.test(text)) return Number.NaN
   let totalMs = 0
-  for (const [, amount, unit = ''] of text.matchAll(/([0-9.]+)([a-z]+)/g))
+  for (const [, amount, unit = ''] of text.matchAll(/([0-9.]+)([a-z]+)/gy))
     totalMs += Number(amount) * (UNITS_MS[unit] ?? Number.NaN)
   return totalMs
 }

@@ -47,7 +47,7 @@ export function readFileLayer(text: string, fileName: string): Layer {
 /** Artefacts of copying from a web page. The error is located after the first capture group. */
 const FOREIGN_FORMS: readonly { readonly form: RegExp; readonly reason: string }[] = [
   {
-    form: /^(\s*)(?:`{3,}|~{3,})/m,
+    form: /^([^\S\r\n\u2028\u2029]*)(?:`{3,}|~{3,})/m,
     reason: 'is a Markdown code fence; remove it',
   },
   {

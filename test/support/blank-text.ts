@@ -8,6 +8,8 @@ export interface Blanked {
   readonly code: string
   /** The same, but strings are kept. */
   readonly withStrings: string
+  /** The regular expression literals. */
+  readonly expressions: readonly RegExp[]
 }
 
 /** Tokens that can precede a regular expression. After any other, a slash is division. */
@@ -18,6 +20,7 @@ export function blankText(text: string): Blanked {
   const withStrings = code.slice()
   /** The brace depth at which each open template substitution started. */
   const templates: number[] = []
+  const expressions: RegExp[] = []
   let depth = 0
   let at = 0
   let recent = ''
@@ -47,15 +50,17 @@ export function blankText(text: string): Blanked {
       recent = unit
       at = end
     } else if (unit === '`') {
-      recent = unit
       at = skipTemplate(at + 1)
+      recent = text.charAt(at - 1)
     } else if (unit === '/' && BEFORE_EXPRESSION.test(recent)) {
       recent = unit
-      at = endOfExpression(text, at + 1)
+      const end = endOfExpression(text, at + 1)
+      expressions.push(new RegExp(text.slice(at + 1, end - 1), /^[a-z]*/.exec(text.slice(end))?.[0]))
+      at = end
     } else if (unit === '}' && templates.length > 0 && templates.at(-1) === depth) {
       templates.pop()
-      recent = '`'
       at = skipTemplate(at + 1)
+      recent = text.charAt(at - 1)
     } else {
       if (unit === '{') depth++
       if (unit === '}') depth--
@@ -65,7 +70,7 @@ export function blankText(text: string): Blanked {
       at++
     }
   }
-  return { code: code.join(''), withStrings: withStrings.join('') }
+  return { code: code.join(''), withStrings: withStrings.join(''), expressions }
 }
 
 /** Enough lookbehind for the longest keyword and the following spaces. */

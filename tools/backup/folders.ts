@@ -89,7 +89,7 @@ export async function nextSequence(folder: Storage): Promise<number> {
 
 /** Creates an empty, uniquely named folder for a backup. */
 export async function newBackup(folder: Storage, nowMs: number): Promise<Storage> {
-  const name = `${new Date(nowMs).toISOString().replace(/[-:]|\..*$/g, '')}Z`
+  const name = `${new Date(nowMs).toISOString().replace(/[-:]|\.\d+Z/g, '')}Z`
   // A lower number may be free after pruning, but would sort before older backups of the same second.
   const used = (await folder.list()).filter((entry) => entry.startsWith(name))
   const highest = Math.max(0, ...used.map((entry) => Number(/Z-(\d{1,6})$/.exec(entry)?.[1] ?? 1)))

@@ -13,10 +13,13 @@ export function argumentBytes(what: string, text: string, isBase64: boolean): Ui
 
 /** Decodes base64 or base64url, with optional padding. Returns undefined for invalid input. */
 function base64Bytes(text: string): Uint8Array | undefined {
-  const plain = text.replaceAll('-', '+').replaceAll('_', '/').replace(/=+$/, '')
+  const plain = text
+    .replaceAll('-', '+')
+    .replaceAll('_', '/')
+    .replace(/={1,2}$/, '')
   const bytes = Buffer.from(plain, 'base64')
   // Node skips invalid characters, which a round trip detects.
-  return bytes.toString('base64').replace(/=+$/, '') === plain ? bytes : undefined
+  return bytes.toString('base64').replace(/={1,2}$/, '') === plain ? bytes : undefined
 }
 
 export function keyArgument(text: string, isBase64: boolean): Uint8Array {

@@ -233,5 +233,5 @@ function parseEndpoint(name: string, text: string): string {
   if (!isTls && url.protocol !== 'http:') throw refused('is not supported; expected http:// or https://host:port')
   if (url.search !== '' || url.hash !== '') throw refused('has a query or fragment; expected http://host:port')
   // A path is the base of a gateway that an application has mounted.
-  return url.origin + url.pathname.replace(/\/+$/, '')
+  return url.origin + url.pathname.replace(/(?<!\/)\/+$/, '')
 }

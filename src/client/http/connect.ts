@@ -22,7 +22,7 @@ export function toGatewayUrls(text: string): string[] {
   ]
   for (const url of urls) {
     // Checked first, because the other messages print the address.
-    if (/^[^/]*(\/\/)?[^/]*@/.test(url))
+    if (/^(?:[^/]*\/\/)?[^/]*@/.test(url))
       throw invalidArgument('a gateway address must not contain credentials; use the token option')
     const shown = JSON.stringify(url.slice(0, 80))
     if (!/^https?:\/\//.test(url) || !URL.canParse(url))

@@ -1,7 +1,7 @@
 /** Converts the spellings that the console displays to those of the gateway's filters. */
 
 const UNIT_SECONDS: Readonly<Record<string, number>> = { d: 86_400, h: 3_600, min: 60, m: 60, s: 1 }
-const DURATION_PART = /(\d+) ?(d|h|min|m|s) ?/g
+const DURATION_PART = /(?<!\d)(\d+) ?(d|h|min|m|s) ?/g
 
 /** Accepts what `clockTime`, `ago` and `span` display. A time without a date is today's, in UTC. */
 export function parseTime(text: string, nowMs: number): string {

@@ -48,7 +48,7 @@ function escapeByte(character: string): string {
 /** Returns undefined if malformed. Padding is optional. Unused bits must be zero, so that the encoding is canonical. */
 export function base64UrlDecode(text: string): Key | undefined {
   if (!/^[A-Za-z0-9_-]*={0,2}$/.test(text)) return undefined
-  const unpadded = text.replace(/=+$/, '')
+  const unpadded = text.replace(/={1,2}$/, '')
   if (unpadded.length !== text.length && text.length % 4 !== 0) return undefined
   const bytes = Buffer.from(unpadded, 'base64url')
   return bytes.toString('base64url') === unpadded ? bytes.toString('latin1') : undefined

@@ -95,6 +95,6 @@ async function loadLibraries() {
 
 function tracesUrl(text: string): string {
   const url = new URL(text)
-  if (!url.pathname.endsWith(TRACES_PATH)) url.pathname = url.pathname.replace(/\/*$/, TRACES_PATH)
+  if (!url.pathname.endsWith(TRACES_PATH)) url.pathname = url.pathname.replace(/(?<!\/)\/*$/, TRACES_PATH)
   return url.href
 }

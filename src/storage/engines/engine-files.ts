@@ -68,7 +68,7 @@ export class EngineFiles {
     try {
       const quarantined = (await fs.readdir(this.#root))
         .map((name) => path.join(this.#root, name))
-        .filter((directory) => directory.replace(/\d+$/, '') === `${this.#engine}.damaged-`)
+        .filter((directory) => directory.replace(/(?<!\d)\d+$/, '') === `${this.#engine}.damaged-`)
       if (quarantined.length === 0) return
       for (const directory of quarantined) if (await hasRecords(directory)) return
       this.corruption.forgetLostEngine()

@@ -153,7 +153,7 @@ function readGreeting(socket: Socket): Promise<Greeting> {
 
 function readInfo(line: string): Partial<ServerInfo> | undefined {
   try {
-    const info: unknown = JSON.parse(/^INFO\s+(.*)$/i.exec(line)?.[1] ?? '')
+    const info: unknown = JSON.parse(/^INFO\s(.*)$/i.exec(line)?.[1] ?? '')
     return typeof info === 'object' && info !== null ? info : undefined
   } catch {
     // Not a NATS server.

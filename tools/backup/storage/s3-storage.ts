@@ -88,7 +88,7 @@ class S3Upload implements Upload {
 
   /** The object gets a random suffix, so that a stalled process cannot replace it. */
   constructor(bucket: S3Bucket, key: string) {
-    const extensions = /\.[^/]*$/.exec(key)?.[0] ?? ''
+    const extensions = /(?:^|\/)[^/.]*(\.[^/]*)$/.exec(key)?.[1] ?? ''
     this.#bucket = bucket
     this.#stem = `${key.slice(0, key.length - extensions.length)}-`
     this.#key = this.#stem + randomBytes(4).toString('hex') + extensions

@@ -50,7 +50,9 @@ export function otherMembers(
   const commands = stores.flatMap((id, other) => {
     if (other === place) return []
     // Stores on one machine need distinct ports and files. The address of a remote store is not known here.
-    const listen = isHere ? text.replace(/[0-9]+$/, String(port + (port === 0 ? 0 : other - place))) : 'HOST:PORT'
+    const listen = isHere
+      ? text.replace(/(?<![0-9])[0-9]+$/, String(port + (port === 0 ? 0 : other - place)))
+      : 'HOST:PORT'
     const options = ['--id', id, ...words].map(shellWord).join(' ')
     return `${shellPath(isHere ? `${folder}${id}.yaml` : file)} ${options}${credentials} --listen ${shellWord(listen)}`
   })

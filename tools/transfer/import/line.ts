@@ -112,7 +112,7 @@ const COMMON_MISTAKES: readonly { readonly form: RegExp; readonly why: string }[
   { form: /^\s*(?:`{3}|~{3})/, why: 'is a Markdown code fence; remove it' },
   { form: /^\s*\[/, why: LIST },
   { form: /^\s*(?:#|\/\/|\/\*)/, why: 'is a comment, which JSON does not allow' },
-  { form: /\}\s*\r\s*\{/, why: "uses CR line endings; convert them with tr '\\r' '\\n'" },
+  { form: /\}[^\S\r]*\r\s*\{/, why: "uses CR line endings; convert them with tr '\\r' '\\n'" },
   { form: /\}\s*,\s*$/, why: 'must not end with a comma' },
   { form: /^\s*\{\s*$/, why: `starts a multi-line object; convert the file with jq -c .${RECORDS_HINT}` },
   { form: /^\s*"?key"?\s*[,;\t]/i, why: 'looks like CSV; the input must have one JSON object per line' },

@@ -107,7 +107,7 @@ export class HttpTransport {
     this.#headers = token === undefined ? common : { ...common, authorization: `Bearer ${token.trim()}` }
     this.#maxConnections = maxConnections
     this.#pool = new RequestPool(maxConnections ?? POOL_DEFAULT, timers)
-    const bases = [...new Set(endpoints.map((url) => url.replace(/\/+$/, '')))]
+    const bases = [...new Set(endpoints.map((url) => url.replace(/(?<!\/)\/+$/, '')))]
     this.#health = new EndpointHealth(bases, timers, (endpoint, controller) => this.#readiness(endpoint, controller))
     this.#binding = binding && new ClusterBinding(this, timers, binding)
   }

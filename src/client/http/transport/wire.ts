@@ -49,7 +49,7 @@ export class WireError extends Error {
 
 /** Certificate verification failures on either side. Other TLS errors can also occur after the request was sent. */
 const HANDSHAKE_FAILURE =
-  /^(CERT_|UNABLE_TO_|ERR_TLS_CERT_|INVALID_(CA|PURPOSE)$)|SELF_SIGNED_CERT|_ALERT_(.*CERTIFICATE|UNKNOWN_CA)/
+  /^(CERT_|UNABLE_TO_|ERR_TLS_CERT_|INVALID_(CA|PURPOSE)$)|SELF_SIGNED_CERT|_ALERT_(.{0,32}CERTIFICATE|UNKNOWN_CA)/
 
 export function isHandshakeFailure(code: string): boolean {
   return HANDSHAKE_FAILURE.test(code)

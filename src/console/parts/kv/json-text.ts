@@ -3,7 +3,7 @@
  * repeated ones and rewrite escapes.
  */
 
-const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]|[^\s{}[\],:"]+/g
+const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"?|[{}[\],:]|[^\s{}[\],:"]+/g
 
 /** Returns the browser's description of the syntax error, or undefined for valid JSON. */
 export function jsonProblem(text: string): string | undefined {

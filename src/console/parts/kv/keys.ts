@@ -103,7 +103,10 @@ export function base64Text(bytes: Uint8Array): string {
 
 /** Uses the base64url route, which browsers and proxies do not normalise. */
 export function keyPath(key: Uint8Array): string {
-  return `kv64/${base64Text(key).replaceAll('+', '-').replaceAll('/', '_').replace(/=+$/, '')}`
+  return `kv64/${base64Text(key)
+    .replaceAll('+', '-')
+    .replaceAll('/', '_')
+    .replace(/={1,2}$/, '')}`
 }
 
 /** Encodes a key for a JSON request. */

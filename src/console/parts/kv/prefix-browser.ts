@@ -68,7 +68,7 @@ export class PrefixBrowser {
   render(showsChildren: boolean, beside: Child): Child {
     const { children, total, cursor } = this.#count
     const { failure } = this.#latest
-    const levels = this.#prefix.match(/[^/:]*[/:]|[^/:]+/g) ?? []
+    const levels = this.#prefix.match(/[^/:]+[/:]?|[/:]/g) ?? []
     const link = (label: Child, prefix: string): Child => button(label, () => this.#open(prefix), { class: 'prefix' })
     const isAllowed = mayList(this.#context.access, this.#prefix)
     const size = `${cursor === null ? '' : 'so far '}${sizeText(total)}`
