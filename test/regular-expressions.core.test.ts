@@ -11,7 +11,7 @@ import { slowRepetition } from './tidy/backtracking.ts'
 const EXCEPTIONS: Readonly<Record<string, string>> = {
   'src/console/parts/kv/value-text.ts RegExp': 'nothing follows its one repetition, so no attempt fails late',
   'src/machine-modules/launch.ts /(?:"(?:\\\\.|[^"\\\\])*"|[^ "])+/g': 'reads NODE_OPTIONS',
-  'src/recipes/collection/query-range.ts /=+$/': 'reads its own base64, with at most two signs',
+  'src/recipes/collection/record-json.ts RegExp': 'is anchored, and each character has one way to match',
   'src/storage/engines/engine-error.ts /\\block\\b.*(held|unavailable)/i': "reads an engine's message",
   'src/storage/engines/level/compaction-space.ts RegExp': "reads LevelDB's statistics",
   'src/storage/engines/level/undo/undo-file.ts RegExp': 'joins two literals',

@@ -122,7 +122,10 @@ function toRange(
 /** `position` follows `fixed` in the last key of a page. */
 export function toCursor({ identity }: Range, position: string): string {
   const text = base64(utf8Encode(checksum(identity, position) + position))
-  return text.replaceAll('+', '-').replaceAll('/', '_').replace(/=+$/, '')
+  return text
+    .replaceAll('+', '-')
+    .replaceAll('/', '_')
+    .replace(/={1,2}$/, '')
 }
 
 /** The checksum detects mistakes. A forged cursor is confined by the query's own prefix and bounds. */

@@ -11,7 +11,17 @@ import {
   RECORDS,
   typeOfWrapper,
 } from '../../../src/recipes/collection/index.ts'
-import { CliError, displayKey, EXIT, printable, type Session, shellWord, UsageError, write } from '../../cli/index.ts'
+import {
+  CliError,
+  displayKey,
+  EXIT,
+  printable,
+  type Session,
+  shellOperands,
+  shellWord,
+  UsageError,
+  write,
+} from '../../cli/index.ts'
 import { collectionCommand } from '../../transfer/collections/rebuild-warning.ts'
 import { idsOf, printSummary, withClient, withProgress } from './connection.ts'
 import { jsonName, requireCollection, writableCollection } from './definitions.ts'
@@ -133,7 +143,7 @@ function notBuilt(error: FlotillaError, fullName: Key, index: string): CliError 
 }
 
 export function dropCommand(fullName: Key, index: string): string {
-  return `${collectionCommand('drop-index', fullName)} ${operands([index])}`
+  return `${collectionCommand('drop-index', fullName)} ${shellOperands(index)}`
 }
 
 /** The command that adds a stored index again. */
@@ -148,12 +158,8 @@ export function addCommand(
     ignoreCase && '--ignore-case',
     defaults && `--defaults ${shellWord(JSON.stringify(defaults))}`,
     types && `--types ${shellWord(JSON.stringify(types))}`,
-    operands([name, ...fields]),
+    shellOperands(name, ...fields),
   ]
     .filter(Boolean)
     .join(' ')
-}
-
-function operands(words: readonly string[]): string {
-  return (words.some((word) => word.startsWith('-')) ? '-- ' : '') + words.map(shellWord).join(' ')
 }

@@ -30,16 +30,11 @@ const EXPORTED_FIELDS = ['recordId', 'record', 'recordText', 'expiresIn']
 /** MongoDB's Extended JSON wraps an id in an object with one of these members. */
 const ID_WRAPPERS = ['$oid', '$uuid', '$numberLong', '$numberInt', '$numberDouble', '$numberDecimal']
 
-/** On a terminal, it also escapes the characters that could control one. The line still imports as the same text. */
+/** A terminal receives control characters escaped. Within `recordText`, they still import as the same text. */
 export function exportedLine({ id, text, ttl }: TextRecord, isTerminal: boolean): string {
   const isSpliced = !/^\s|[\r\n]|\s$/.test(text) && !(isTerminal && text.search(UNPRINTABLE) >= 0)
   const record = isSpliced ? `"record":${text}` : `"recordText":${JSON.stringify(text)}`
-  const line = `{"recordId":${JSON.stringify(id)},${record}${ttl === undefined ? '' : `,"expiresIn":${ttl}`}}`
-  return `${isTerminal ? line.replace(UNPRINTABLE, jsonEscape) : line}\n`
-}
-
-function jsonEscape(character: string): string {
-  return character.replace(/./gs, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)
+  return `{"recordId":${JSON.stringify(id)},${record}${ttl === undefined ? '' : `,"expiresIn":${ttl}`}}\n`
 }
 
 /** Without `idField`, the object must be an exported line. Throws InvalidLineError. */
