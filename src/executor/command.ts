@@ -76,17 +76,19 @@ export class Command {
 }
 
 /**
- * Whether a command may share a commit with the oldest one. A commit has one timeout, which would otherwise apply one
- * command long after its deadline, or fail another long before.
+ * Whether a command may share a commit with another. A commit has one timeout, which would otherwise apply one command
+ * long after its deadline, or fail another long before. Distant deadlines count as equal, which bounds the commits.
  */
-export function hasSimilarDeadline(command: Command, oldest: Command = command): boolean {
-  return Math.abs(command.deadlineMs - oldest.deadlineMs) <= LATE_COMMIT_MS
+export function hasSimilarDeadline(nowMs: number, command: Command, other: Command = command): boolean {
+  const latestMs = nowMs + LIMITS.requestTimeoutMsDefault
+  return Math.abs(Math.min(latestMs, command.deadlineMs) - Math.min(latestMs, other.deadlineMs)) <= LATE_COMMIT_MS
 }
 
-/** A commit is tried until the last of its commands' deadlines. */
+/** A commit is tried until the last of its commands' deadlines, but not long after the first. */
 export function commitTimeoutMs(commands: readonly Command[], nowMs: number): number {
-  const leftMs = Math.max(LATE_COMMIT_MS, ...commands.map(({ deadlineMs }) => deadlineMs - nowMs))
-  return Math.min(LIMITS.requestTimeoutMsMax, leftMs)
+  const deadlines = commands.map(({ deadlineMs }) => deadlineMs)
+  const untilMs = Math.min(Math.max(...deadlines), Math.min(...deadlines) + 2 * LATE_COMMIT_MS)
+  return Math.min(LIMITS.requestTimeoutMsMax, Math.max(LATE_COMMIT_MS, untilMs - nowMs))
 }
 
 /**

@@ -61,7 +61,7 @@ export interface ExecutorOptions extends Pick<ExecutorContext, 'router' | 'clock
   readonly onFatal: (error: Error) => void
 }
 
-/** The FIFO queue of one machine instance. It forms groups, and retries or divides those that fail to commit. */
+/** The queue of one machine instance. It forms groups, and retries or divides those that fail to commit. */
 class InstanceQueue {
   readonly #context: ExecutorContext
   readonly #instance: Key

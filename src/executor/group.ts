@@ -54,10 +54,15 @@ export class Group {
   constructor(context: ExecutorContext, instance: Key, queued: readonly Command[], estimate?: MemoryEstimate) {
     this.#context = context
     this.#instance = instance
+    const nowMs = context.clock.nowMs()
     let bytes = 0
     for (const command of queued) {
       if (command.host !== queued[0]?.host || bytes > COMMAND_BYTES_MAX) break
-      if (command.hasResponse || !hasSimilarDeadline(command, this.#candidates[0]) || this.#addDuplicate(command))
+      if (
+        command.hasResponse ||
+        !hasSimilarDeadline(nowMs, command, this.#candidates[0]) ||
+        this.#addDuplicate(command)
+      )
         continue
       this.#candidates.push(command)
       bytes += command.bytes

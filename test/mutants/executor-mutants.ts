@@ -78,8 +78,8 @@ export const EXECUTOR_MUTANTS: readonly Mutant[] = [
     id: 'evaluate a duplicate within a group',
     area: 'executor',
     file: 'src/executor/group.ts',
-    before: ' || this.#addDuplicate(command)',
-    after: '',
+    before: 'this.#addDuplicate(command)',
+    after: 'false',
     breaks: 'duplicates within one group are evaluated once',
   },
   {

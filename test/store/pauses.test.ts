@@ -133,3 +133,28 @@ for (const [name, send] of Object.entries(GROUPED))
       [19, 10],
     )
   })
+
+onOneStore('a backlog of pushes keeps its order, and delays no other operation of its queue', async (cluster) => {
+  const router = cluster.routerOf('s1')
+  const { commit } = router
+  let commits = 0
+  router.commit = async (request, options) => {
+    commits++
+    await delay(300)
+    return await commit.call(router, request, options)
+  }
+  const push = (i: number) => router.coordinate('queues/push', 'jobs', { value: btoa(`${i}`) }, { timeoutMs: 10_000 })
+  const numbers = Array.from({ length: 2_600 }, (_, i) => i)
+  const pushes = numbers.slice(0, -10).map(push)
+  await delay(1_200)
+  pushes.push(...numbers.slice(-10).map(push))
+  const before = commits
+  await router.coordinate('queues/pause', 'jobs', {}, { timeoutMs: 10_000 })
+  assert(commits - before <= 2, `${commits - before} commits`)
+  await Promise.all(pushes)
+  const jobs = await Array.fromAsync(new Queue(cluster.client, 'jobs').jobs())
+  assert.deepEqual(
+    jobs.map(({ value }) => Number(Buffer.from(value))),
+    numbers,
+  )
+})

@@ -103,6 +103,7 @@ export class Instance {
   #isRunning = false
   #needsRound = false
   #conflicts = 0
+  #rounds = 0
   /** Makes the next round reject the operations that add data, so that the others can commit. */
   #diskFull: FlotillaError | undefined
   #usedMs = 0
@@ -231,14 +232,19 @@ export class Instance {
   #select(): Queued[] {
     const selected: Queued[] = []
     const keys = new Set<string>()
-    const oldest = this.#queued.find(({ command, operation }) => !command.hasResponse && !isControl(operation))?.command
-    for (const rank of [0, 1, 2]) {
+    const nowMs = this.#context.clock.nowMs()
+    const open = this.#queued.filter(({ command, operation }) => !command.hasResponse && !isControl(operation))
+    // The oldest command sets the deadline. So that a backlog of pushes delays no other, every second round ignores it.
+    const first = (this.#rounds++ % 2 === 0 && open.find(({ operation }) => !addsData(operation))) || open[0]
+    const fits = ({ command }: Queued): boolean => hasSimilarDeadline(nowMs, command, first?.command)
+    // Newer pushes must not overtake that backlog.
+    for (const rank of open[0] === undefined || fits(open[0]) ? [0, 1, 2] : [0, 1]) {
       const limit = selected.length + COMMANDS_MAX
       for (const each of this.#queued) {
         const key = each.command.request.once?.key
         if (selected.length === limit) break
         if (rankOf(each.operation) !== rank || each.command.hasResponse || keys.has(key ?? '')) continue
-        if (!isControl(each.operation) && !hasSimilarDeadline(each.command, oldest)) continue
+        if (!isControl(each.operation) && !fits(each)) continue
         if (key !== undefined) keys.add(key)
         each.command.isRunning = true
         selected.push(each)

@@ -235,7 +235,8 @@ export class Queue {
 
   /**
    * Iterates over the jobs in the order of delivery, followed by the dead letters. In each state, it ends at the last job that it
-   * first found there, and it has each dead letter once. Any other job that moves meanwhile can be missed or appear twice. `timeout` applies to each page.
+   * first found there, and it has each dead letter once. Any other job that moves meanwhile can be missed or appear twice.
+   * `timeout` applies to each page.
    * @example
    * for await (const { id, lastError } of mails.jobs({ state: 'dead' })) console.log(id, lastError)
    */
