@@ -9,15 +9,19 @@ export function printable(text: string, encoding: 'utf8' | 'base64' = 'utf8'): s
   return decoded === undefined ? printableBytes(bytes) : printable(decoded)
 }
 
-/** Escapes whole lines in the notation of JSON, so that JSON stays valid. Tabs and line ends remain. */
+/** Escapes whole lines in the notation of JSON, so that JSON stays valid. Tabs, line ends and joiners remain. */
 export function forTerminal(data: string | Uint8Array): string {
   if (typeof data !== 'string') {
     const decoded = utf8Decode(data)
-    return decoded === undefined ? printableBytes(Buffer.from(data)) : forTerminal(decoded)
+    return decoded === undefined
+      ? Buffer.from(data)
+          .toString('latin1')
+          .replace(/[^ -~\t\n]/g, escapeCharacter)
+      : forTerminal(decoded)
   }
   const escapeUnit = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`
   return data.replace(UNPRINTABLE, (each, at: number) =>
-    each === '\t' || each === '\n' || data.startsWith('\r\n', at) ? each : each.split('').map(escapeUnit).join(''),
+    '\t\n\u200c\u200d'.includes(each) || data.startsWith('\r\n', at) ? each : each.split('').map(escapeUnit).join(''),
   )
 }
 

@@ -32,6 +32,8 @@ test('a piped get prints only the raw bytes', async () => {
 
 test('raw output is escaped for a terminal, and exact for a pipe', async () => {
   for (const [value, shown] of [
+    [Buffer.from('caf\xe9\n\x1b', 'latin1'), 'caf\\xe9\n\\x1b'],
+    [Buffer.from('a\u200db'), 'a\u200db'],
     [Buffer.from('é\x9b2J\x1b[2J\r\u202e\t\r\n'), 'é\\u009b2J\\u001b[2J\\u000d\\u202e\t\r\n'],
     [Buffer.from([0x61, 0x9b, 0x1b]), 'a\\x9b\\x1b'],
   ] as const) {
