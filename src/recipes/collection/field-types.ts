@@ -17,6 +17,7 @@ const WRAPPERS = new Map<string, FieldType>([
   ['$numberInt', 'number'],
   ['$numberLong', 'number'],
   ['$numberDouble', 'number'],
+  ['$numberDecimal', 'number'],
 ])
 
 /** RFC 3339, with the years of `Date`, the offsets of PostgreSQL, and the omitted seconds of Java. */
@@ -24,6 +25,8 @@ const TIME =
   /^(\d{4}|[+-]\d{6})-(\d\d)-(\d\d)[T ]([01]\d|2[0-3]):([0-5]\d)(?::([0-5]\d|60)(?:\.(\d{1,9}))?)?(?:Z|([+-])([01]\d|2[0-3])(?::?([0-5]\d)(?::([0-5]\d))?)?)$/i
 const INTEGER = /^-?\d{1,19}$/
 const DOUBLE = /^-?(?:Infinity|\d+(?:\.\d+)?(?:e[+-]?\d+)?)$/i
+/** Doubles keep the order of all decimals with up to 15 significant digits. */
+const DECIMAL = /^-?(?=\d)(?:0\.?0{0,40})?(?:\d\.?){0,15}0{0,40}(?:e[+-]?\d\d?)?$/i
 
 export interface Instant {
   /** Since 1970, rounded down. */
@@ -51,8 +54,10 @@ export function numberOf(value: unknown): number | undefined {
   const [member, text] = onlyMember(value)
   if (typeOfWrapper(member) !== 'number' || typeof text !== 'string') return undefined
   const number = Number(text)
-  const isHeld = member === '$numberDouble' ? DOUBLE.test(text) : INTEGER.test(text) && BigInt(number) === BigInt(text)
-  return isHeld && !Number.isNaN(number) ? number : undefined
+  if (Number.isNaN(number)) return undefined
+  if (member === '$numberDouble') return DOUBLE.test(text) ? number : undefined
+  if (member === '$numberDecimal') return DECIMAL.test(text) ? number : undefined
+  return INTEGER.test(text) && BigInt(number) === BigInt(text) ? number : undefined
 }
 
 function onlyMember(value: unknown): readonly [name?: string, value?: unknown] {

@@ -15,7 +15,7 @@ import { parseRecord } from './record-json.ts'
 import type { Judge, Records } from './records.ts'
 import { verifyIndex } from './schema-changes.ts'
 import type { CheckResult, MaintenanceOptions, Progress } from './types.ts'
-import { MixedSpellings } from './untyped-fields.ts'
+import { MissortedFields } from './untyped-fields.ts'
 import { entryChanges, readKeys, writeAlone } from './writes.ts'
 
 /** An entry's TTL counts from its commit, which can follow the read of the record's TTL by a transaction's timeout. */
@@ -73,8 +73,8 @@ export async function check(
   )
   const { definition } = since
   const pass = new RecordPass(catalog, repairs, definition.indexes, judge)
-  const spellings = new MixedSpellings(layout)
-  pass.onEntry = (index, key, id) => spellings.add(index, key, id)
+  const missorted = new MissortedFields(layout)
+  pass.onEntry = (index, key, id) => missorted.add(index, key, id)
   const counts = { records: 0, entries: 0 }
   const counter = async (phase: Progress['phase']): Promise<(items: readonly EntryOf[]) => void> => {
     const report = await reporter(catalog, layout[phase], onProgress, options)
@@ -114,7 +114,7 @@ export async function check(
   }
   for (const { name } of catalog.declared)
     if (!definition.indexes.some((each) => each.name === name) && counts.records > 0) unbuilt.push(name)
-  const invalid = [...pass.invalid, ...spellings.found].slice(0, LISTED_MAX)
+  const invalid = [...pass.invalid, ...missorted.found].slice(0, LISTED_MAX)
   return { ...counts, ...found, duplicates: pass.duplicates, invalid, unbuilt }
 }
 

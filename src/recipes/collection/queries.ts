@@ -217,7 +217,7 @@ async function readChecked(
     const matches = await read(terms)
     if (matches === INDEX_CHANGED) return matches
     const checked = terms.filter(isChecked)
-    // A transaction probes only to confirm an error, because the first entries would join its read set.
+    // A transaction checks the values itself only to confirm an error, because its probes join the read set.
     const hooks = txScopeOf(source)?.hooks
     const outside = hooks && new Probe(catalog.layout, index, sourceOf(catalog, hooks.requestOptions()))
     if (outside && (await outside.rejection(terms, checked, matches)) === undefined) return matches

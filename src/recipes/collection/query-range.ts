@@ -7,7 +7,9 @@ import { encodeField, encodeTyped, kindOf, typeOfField } from './layout.ts'
 
 const CHECKSUM_CHARS = 7
 const SHOWN_CHARS_MAX = 50
-const ENCODED_DATE = /^(s\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3})Z!$/i
+/** An encoded day or time, in which `#20` is a space. Its groups are the clock, the fraction and the zone. */
+export const ENCODED_TIME =
+  /^s\d{4}-\d\d-\d\d(?:((?:T|#20)[\d:]{1,8})(\.\d+)?(Z|#20UTC|(?:#20[+-]?|[+-])[\d:]{2,8}(?:#20[a-z]{3,5})?)?)?!$/i
 /** The text of a later year starts with a plus sign, which would sort first. */
 const LAST_MS = Date.UTC(10_000, 0) - 1
 const AFTER_ALL_TIMES = '9999-13'
@@ -33,6 +35,8 @@ export interface Term {
   readonly value: unknown
   /** The encoded value. */
   readonly part: string
+  /** Set if `part` is the JSON of a `Date` instead of the given text. */
+  readonly isConverted?: true
 }
 
 /** The keys that a query selects, relative to the prefix of its index or of the records. */
@@ -113,10 +117,17 @@ function toRange(
 ): Range {
   if (typeof reverse !== 'boolean') throw invalidArgument('reverse must be true or false')
   const identity = JSON.stringify([bytesToLatin1(scope.namespace), layout.name, order, fixed, from, to, reverse])
-  // Without its zone, a time also sorts before those of its millisecond that have further digits.
-  const [start, end] = [from, to].map((bound) => (isUntyped ? bound?.replace(ENCODED_DATE, '$1') : bound))
+  const [start, end] = [from, to].map((bound) => (isUntyped && bound ? startOfTime(bound) : bound))
   const range = { fixed, from: start, to: end, reverse, identity }
   return { ...range, after: cursor === undefined || cursor === null ? undefined : positionOf(cursor, range) }
+}
+
+/** Without its zone and trailing zeros, an encoded time sorts before itself with any number of digits. */
+export function startOfTime(part: string): string {
+  const [, clock, fraction = '', zone = ''] = ENCODED_TIME.exec(part) ?? []
+  if (clock === undefined) return part
+  const digits = fraction.slice(0, fraction.split('').findLastIndex((char) => char > '0') + 1)
+  return part.slice(0, -1 - zone.length - fraction.length) + digits
 }
 
 /** `position` follows `fixed` in the last key of a page. */

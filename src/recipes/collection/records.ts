@@ -6,6 +6,7 @@ import type { Index, Layout } from './layout.ts'
 import { sortedJson, withStoredNumbers } from './merge.ts'
 import { checkDepth, isJsonObject, parseRecord, recordText } from './record-json.ts'
 import { indexedForm, otherDefault, storedForm, toFound } from './schema-forms.ts'
+import { missortedTime } from './time-digits.ts'
 import type { InvalidRecord } from './types.ts'
 import type { Write } from './writes.ts'
 
@@ -115,7 +116,7 @@ export class Records<Value, Input> {
       const stored = parseRecord(bytes)
       const invalid: InvalidRecord[] = []
       for (const index of indexes) {
-        let message = (await this.#reread(stored, output, index)).problem
+        let message = (await this.#reread(stored, output, index)).problem ?? missortedTime(stored, output, index)
         if (message === undefined && !compared.has(index.name)) {
           message = await otherDefault(this.#codec, stored, index)
           if (message === undefined) compared.add(index.name)

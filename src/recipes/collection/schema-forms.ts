@@ -225,8 +225,8 @@ function sampleOf(value: unknown): unknown {
 }
 
 /**
- * Gives each indexed field the value that readers see. An update leaves a value that the schema replaces
- * whatever it is, as `catch` does with one that only newer code knows.
+ * Gives each indexed field the value that readers see. An update leaves the spelling of a time, and a value that the
+ * schema replaces whatever it is, as `catch` does with one that only newer code knows.
  */
 async function indexable(
   search: InputSearch,
@@ -244,7 +244,7 @@ async function indexable(
     const json = jsonOf(seen)
     const wanted = json ?? seen ?? undefined
     const isUnchanged = call === 'update' && stored !== undefined && isSame(path.reduce(childOf, before.tree), seen)
-    if (isUnchanged && (await isReplaced(search, form, path, wanted))) continue
+    if (isUnchanged && (keepsTimes(stored, seen, true) || (await isReplaced(search, form, path, wanted)))) continue
     // A field that the schema does not know must stay, although the record would read the same without it.
     if (call !== 'put' && seen === undefined && (output.isOpaque || isInputOnly(output, path, stored))) continue
     const candidate = withField(form, path, json)

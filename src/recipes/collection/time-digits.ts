@@ -4,8 +4,9 @@
  */
 import { invalidArgument } from '../../client/index.ts'
 import { instantOf } from './field-types.ts'
-import { isJsonObject, mapFields } from './record-json.ts'
-import { childOf, isSame, jsonOf, NonJson } from './schema-output.ts'
+import { type Index, typeOfField } from './layout.ts'
+import { fieldOf, isJsonObject, mapFields } from './record-json.ts'
+import { childOf, isSame, jsonOf, NonJson, Output } from './schema-output.ts'
 
 const FINE_TIME = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d\.\d{3}(\d+)/
 
@@ -17,17 +18,29 @@ function unseenDigits(stored: unknown, seen: unknown): string | undefined {
 }
 
 /**
- * Whether readers see the stored times of an indexed field, and their text must stay: it has further digits, or every index
- * of the field declares a time, and accepts it. The schema may sort the elements of an array.
+ * Whether readers see the stored times of an indexed field, and their text must stay: it has further digits, or with
+ * `keepsSpelling`, it is any time with a zone. The schema may sort the elements of an array.
  */
-export function keepsTimes(stored: unknown, seen: unknown, isDeclared: boolean): boolean {
+export function keepsTimes(stored: unknown, seen: unknown, keepsSpelling: boolean): boolean {
   const texts = [stored].flat().filter((each) => each !== null)
   const isFine = texts.some((text) => typeof text === 'string' && FINE_TIME.test(text))
-  if (!isFine && !(isDeclared && texts.every((text) => instantOf(text) !== undefined))) return false
+  if (!isFine && !(keepsSpelling && texts.every((text) => instantOf(text) !== undefined))) return false
   const times = [seen].flat().filter((each) => each !== null)
   if (!times.every((time) => time instanceof NonJson && time.isTime)) return false
   const msOf = (all: unknown[]): Set<number> => new Set(all.map((each) => new Date(jsonOf(each) as string).getTime()))
   return msOf(texts).symmetricDifference(msOf(times)).size === 0
+}
+
+/** Describes a time that no write can respell, although it does not sort among the `Date`s that the schema stores. */
+export function missortedTime(record: unknown, output: unknown, index: Index): string | undefined {
+  const isMissorted = (text: unknown): boolean =>
+    typeof text === 'string' && FINE_TIME.test(text) && !/^.{10}T.*Z$/.test(text)
+  const field = index.fields.find((each) => {
+    const stored = fieldOf(record, each)
+    if (typeOfField(index, each) !== undefined || ![stored].flat().some(isMissorted)) return false
+    return keepsTimes(stored, each.split('.').reduce(childOf, new Output(output).tree), false)
+  })
+  return field && `its ${field} has microseconds, and is not spelt as a Date is; declare the type time for that field`
 }
 
 /** A value that an output has as a time. */

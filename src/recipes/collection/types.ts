@@ -10,7 +10,10 @@ export type FieldType = 'time' | 'number' | 'string' | 'boolean'
 /** MongoDB's Extended JSON, which a field with a type accepts. */
 type WrappedTime = { readonly $date: unknown }
 type WrappedNumber =
-  { readonly $numberInt: string } | { readonly $numberLong: string } | { readonly $numberDouble: string }
+  | { readonly $numberInt: string }
+  | { readonly $numberLong: string }
+  | { readonly $numberDouble: string }
+  | { readonly $numberDecimal: string }
 type Indexable = FieldValue | WrappedTime | WrappedNumber
 
 /** The dotted paths to the fields of `Value` that can be indexed. Paths below five levels are not checked. */
@@ -252,8 +255,8 @@ export interface Duplicate {
 }
 
 /**
- * A record that fails the schema, is not stored as the schema reads it, cannot have its entries, or is the first with another
- * spelling of a time in a field without a type.
+ * A record that fails the schema, is not stored as the schema reads it, cannot have its entries, or is the first to show that a
+ * field without a type sorts wrongly.
  */
 export interface InvalidRecord {
   /** Absent if the problem does not concern an index. */

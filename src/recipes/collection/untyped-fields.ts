@@ -5,26 +5,32 @@
  * 1. ISO text is converted to the JSON of a `Date` if the field holds that. No other spelling is converted.
  * 2. The query runs.
  * 3. Each value needs a witness: an entry of its type, and for a time, one that is a time. The matches usually have one.
- *    Otherwise a probe reads the first entry of the index, then the first of that type among those that `where` selects,
- *    and for any but the first field, the first 1,000 of the index.
- * 4. The query is rejected if there are entries but none of that type, or if a witness is spelt differently.
+ *    Otherwise a probe reads entries until it meets one: for a time, the next from its day or itself on; the first of the index;
+ *    the first of that type among those that `where` selects; and for any but the first field, the first 1,000.
+ * 4. The query is rejected if there are entries but none of that type, or if one of them is spelt differently.
  *
  * Only the finding of step 1 is cached. Step 3 verifies it in every query, so it decides no result.
  */
 import { utf8DecodeLossy } from '../../base/index.ts'
 import { invalidArgument } from '../../client/index.ts'
 import type { FlotillaError } from '../../protocol/error-api/index.ts'
+import { LISTED_MAX } from './backfill.ts'
 import type { Declaration } from './definition.ts'
-import { instantOf } from './field-types.ts'
-import { type Index, type Layout, typeOfField, typeOfPart } from './layout.ts'
-import { encodeDate, prefixOfTerms, type Term } from './query-range.ts'
+import { instantOf, typeOfWrapper } from './field-types.ts'
+import { encodeTyped, type Index, type Layout, typeOfField, typeOfPart } from './layout.ts'
+import { ENCODED_TIME, encodeDate, prefixOfTerms, startOfTime, type Term } from './query-range.ts'
+import { own } from './record-json.ts'
 import type { Source } from './sources.ts'
-import type { InvalidRecord } from './types.ts'
+import type { FieldType, InvalidRecord } from './types.ts'
 
 const SAMPLE_ENTRIES = 1_000
-/** These match an encoded string, in which `#20` is a space. */
-const ISO = /^s\d{4}-\d\d-\d\d(?:((?:T|#20)[\d:]{1,8})(\.\d+)?(Z|#20UTC|(?:[+-]|#20)[\d:]{2,8})?)?!$/i
+const DAY_CHARS = 10
+/** An encoded result of `Date.toString` or `toUTCString`. */
 const GMT = /^s[a-z]{3},?#20.{1,50}#20GMT/i
+/** Digits since 1970, or a time with any other zone. Such text counts as a time only beside stored ones. */
+const OTHER_TIME = /^(?:\d{9,19}(?:\.\d{1,9})?|\d{4}-\d\d-\d\d[T ].{0,80}[\w\]])$/
+/** The spelling of a time that is not in ISO 8601. */
+const OTHER: Spelling = { clock: 'other', fraction: '', zone: 'other' }
 
 interface Spelling {
   /** The separator and the time of day, with zeros for its digits. Empty for a day. */
@@ -50,7 +56,7 @@ export function asDate(index: Declaration, term: Term): Term | undefined {
   // Among whole milliseconds, the next one is an equivalent bound, and none is equal.
   if (term.name === 'where' && nanoseconds % 1e6 !== 0) return undefined
   const part = encodeDate(new Date(seconds * 1000 + Math.ceil(nanoseconds / 1e6)), term.name, index)
-  return part === term.part ? undefined : { ...term, part }
+  return part === term.part ? undefined : { ...term, part, isConverted: true }
 }
 
 /** The probes of one query. */
@@ -95,28 +101,47 @@ export class Probe {
   ): Promise<FlotillaError | undefined> {
     for (const term of checked) {
       if (term.isTyped || (term.name === 'where' && matches.length > 0)) continue
-      const given = isUntypedTime(term) ? spellingOf(term.part) : undefined
-      const matched = matches.map(({ key }) => partAt(key, this.#base, term.position))
-      const parts = matched.some((part) => isWitness(term, part)) ? matched : await this.#parts(terms, term)
-      const field = `the field ${this.#index.fields[term.position]} of the index ${this.#index.name}`
-      const subject = term.name === 'where' ? 'where has' : `${term.name} is`
-      if (parts.length > 0 && !parts.some((part) => part[0] === term.part[0])) {
-        const held = [...new Set(parts.map((part) => `${typeOfPart(part)}s`))].join(' and ')
-        const type = typeof term.value === 'object' ? 'Date' : typeOfPart(term.part)
-        return invalidArgument(`${subject} a ${type}, but ${field} holds ${held}`, "pass a value of the field's type")
-      }
-      for (const part of given === undefined ? [] : parts) {
-        const stored = spellingOf(part)
-        if (given === undefined || stored === undefined || isComparable(given, stored, term.name !== 'where')) continue
-        if (stored.clock === '')
-          return invalidArgument(`${subject} a time, but ${field} holds days`, "pass a day, such as '2027-01-31'")
-        return invalidArgument(
-          `${subject} a time that is spelt as ${patternOf(given)}, but ${field} has text such as ${patternOf(stored)}`,
-          `pass that spelling, or replace the index with one that declares ${timeTypes(this.#index, term.position)}`,
-        )
-      }
+      const parts = matches.map(({ key }) => partAt(key, this.#base, term.position))
+      if (!parts.some((part) => isWitness(term, part))) parts.push(...(await this.#parts(terms, term)))
+      const error = this.#wrongType(term, parts) ?? this.#wrongSpelling(term, parts)
+      if (error !== undefined) return error
     }
     return undefined
+  }
+
+  #wrongType(term: Term, parts: readonly string[]): FlotillaError | undefined {
+    const fallback = this.#defaultOf(term)
+    const others = parts.filter((part) => part !== fallback)
+    if (others.length === 0 || [fallback, ...others].some((part) => part?.[0] === term.part[0])) return undefined
+    const held = [...new Set(others.map((part) => `${typeOfPart(part)}s`))].join(' and ')
+    const type = typeof term.value === 'object' ? 'Date' : typeOfPart(term.part)
+    return this.#error(term, `a ${type}`, held, "pass a value of the field's type")
+  }
+
+  #wrongSpelling(term: Term, parts: readonly string[]): FlotillaError | undefined {
+    const isOther = typeof term.value === 'string' && OTHER_TIME.test(term.value)
+    const given = term.name === 'startsWith' ? undefined : (spellingOf(term.part) ?? (isOther ? OTHER : undefined))
+    if (given === undefined) return undefined
+    const other = parts.find((part) => !isComparable(term, given, part))
+    if (other === undefined) return undefined
+    const stored = spellingOf(other) ?? OTHER
+    if (stored.clock === '') return this.#error(term, 'a time', 'days', "pass a day, such as '2027-01-31'")
+    const remedy = stored.zone === '' ? 'add the zone to the stored times with migrate(), and then ' : ''
+    const hint = `pass that spelling, or ${remedy}${replaceWith(this.#index, term.position, 'time')}`
+    return this.#error(term, `a time ${patternOf(given)}`, `times ${patternOf(stored)}`, hint)
+  }
+
+  /** The index's default shows that its type is valid, and says nothing about the others. */
+  #defaultOf({ position }: Term): string | undefined {
+    return encodeTyped(own(this.#index.defaults, String(this.#index.fields[position])), undefined, this.#index)
+  }
+
+  #error({ name, position }: Term, given: string, held: string, hint: string): FlotillaError {
+    const field = `the field ${this.#index.fields[position]} of the index ${this.#index.name}`
+    return invalidArgument(
+      `${name === 'where' ? 'where has' : `${name} is`} ${given}, but ${field} holds ${held}`,
+      hint,
+    )
   }
 
   /** Values of the term's field, up to the first witness. */
@@ -128,24 +153,29 @@ export class Probe {
         parts.push(part)
         return isWitness(term, part)
       })
+    const ofType = prefixOfTerms(terms, term.position) + term.part.charAt(0)
+    if (ENCODED_TIME.test(term.part)) {
+      const near = term.name === 'where' ? startOfTime(term.part).slice(1) : term.part.slice(1, 1 + DAY_CHARS)
+      if (find(await this.#keys(ofType, 1, near))) return parts
+    }
     this.#first ??= this.#keys('', 1)
     if (find(await this.#first) || parts.length === 0) return parts
-    const ofType = prefixOfTerms(terms, term.position) + term.part.charAt(0)
     if (find(await this.#keys(ofType, 1, isUntypedTime(term) ? '0' : ''))) return parts
+    if (parts.some((part) => part[0] === term.part[0])) return parts
     if (term.position > 0) find(await this.#keys('', SAMPLE_ENTRIES))
+    if (parts.every((part) => part === this.#defaultOf(term))) find(await this.#keys('', 1, '', true))
     return parts
   }
 
-  async #keys(fields: string, limit: number, start = ''): Promise<string[]> {
+  async #keys(fields: string, limit: number, start = '', reverse = false): Promise<string[]> {
     const prefix = this.#base + fields
-    return await Array.fromAsync(this.#source.scan({ prefix, start: prefix + start, limit }), ({ key }) =>
-      utf8DecodeLossy(key),
-    )
+    const entries = this.#source.scan({ prefix, start: prefix + start, limit, reverse })
+    return await Array.fromAsync(entries, ({ key }) => utf8DecodeLossy(key))
   }
 }
 
-/** Finds the fields whose times sort wrongly, and names one record for each further spelling. */
-export class MixedSpellings {
+/** Finds the fields that sort wrongly. It names one record for a wrapped number, and one for each further spelling of a time. */
+export class MissortedFields {
   readonly found: InvalidRecord[] = []
   readonly #layout: Layout
   /** By index and field, the first id with each pattern. */
@@ -158,21 +188,28 @@ export class MixedSpellings {
   add(index: Index, key: string, id: string): void {
     const base = this.#layout.prefixOf(index)
     for (const [position, field] of index.fields.entries()) {
-      const spelling = typeOfField(index, field) ? undefined : spellingOf(partAt(key, base, position))
-      if (spelling === undefined || spelling.clock === '') continue
-      // Every zone but Z sorts before the point and the digits, so the length of the fraction has no effect.
-      const pattern = patternOf(spelling.zone === 'Z' ? spelling : { ...spelling, fraction: '' })
+      if (typeOfField(index, field) !== undefined) continue
+      const isWrapped = typeOfWrapper(field.slice(field.lastIndexOf('.') + 1)) === 'number'
+      const pattern = isWrapped ? field : orderOf(spellingOf(partAt(key, base, position)))
+      if (pattern === undefined) continue
       const ids = this.#ids.get(base + field) ?? new Map<string, string>()
       this.#ids.set(base + field, ids)
-      if (ids.has(pattern)) continue
-      const [first] = ids.set(pattern, id)
-      if (ids.size === 1 || first === undefined) continue
-      const message =
-        `its ${field} is spelt as ${pattern}, but that of the record ${JSON.stringify(first[1])} as ${first[0]}, so ` +
-        `the times can sort wrongly; replace the index with one that declares ${timeTypes(index, position)}`
+      if (ids.has(pattern) || this.found.length === LISTED_MAX) continue
+      const [[firstPattern, firstId] = []] = ids.set(pattern, id)
+      if (!isWrapped && ids.size === 1) continue
+      const message = isWrapped
+        ? `its ${field} sorts as text; index the enclosing field with a type, or ${replaceWith(index, position, 'string')}`
+        : `its ${field} is ${pattern}, but that of the record ${JSON.stringify(firstId)} is ${firstPattern}, so the times ` +
+          `can sort wrongly; ${replaceWith(index, position, 'time')}`
       this.found.push({ index: index.name, id, message })
     }
   }
+}
+
+/** Times with equal results sort correctly. Every zone but Z sorts before the point and the digits of a fraction. */
+function orderOf(spelling: Spelling | undefined): string | undefined {
+  if (spelling === undefined || spelling.clock === '') return undefined
+  return patternOf(spelling.zone === 'Z' ? spelling : { ...spelling, fraction: '' })
 }
 
 function partAt(key: string, base: string, position: number): string {
@@ -187,10 +224,10 @@ function isWitness(term: Term, part: string): boolean {
 
 /** Returns undefined unless the encoded value is a day or a time. */
 function spellingOf(part: string): Spelling | undefined {
-  const match = ISO.exec(part)
-  if (match === null) return GMT.test(part) ? { clock: ' …', fraction: '', zone: ' GMT' } : undefined
+  const match = ENCODED_TIME.exec(part)
+  if (match === null) return GMT.test(part) ? OTHER : undefined
   const [, clock = '', fraction = '', zone = ''] = match
-  const decoded = (text: string): string => text.replace('#20', ' ').toUpperCase()
+  const decoded = (text: string): string => text.replaceAll('#20', ' ').toUpperCase()
   return { clock: decoded(clock).replace(/\d/g, '0'), fraction, zone: decoded(zone) }
 }
 
@@ -198,23 +235,28 @@ function isDateJson({ clock, fraction, zone }: Spelling): boolean {
   return clock === 'T00:00:00' && fraction.length === 4 && zone === 'Z'
 }
 
-/** Whether the texts compare as their times do. */
-function isComparable(given: Spelling, stored: Spelling, isBound: boolean): boolean {
-  const isShorter = given.fraction.length < stored.fraction.length
-  const isEqual = given.fraction.length === stored.fraction.length
-  // Without a zone, a bound is a prefix of the stored text. `indexRange` removes the zone of a `Date`.
-  if (isBound && (given.zone === '' || (isDateJson(given) && stored.zone === 'Z')))
-    if (stored.clock.startsWith(given.clock) && (isShorter || isEqual) && stored.zone !== ' GMT') return true
-  if (given.clock !== stored.clock || given.zone !== stored.zone) return false
-  // PostgreSQL omits trailing zeros.
-  return isEqual || (given.zone !== 'Z' && !given.fraction.endsWith('0') && (isBound || !stored.fraction.endsWith('0')))
+/** Whether the term compares with a stored value as their times do, or that value is no time. */
+function isComparable(term: Term, given: Spelling, part: string): boolean {
+  const stored = spellingOf(part)
+  if (stored === undefined) return given === OTHER || !/^s\d{9,19}!$/.test(part)
+  if (term.isConverted) return isDateJson(stored)
+  const isAlike = given.clock === stored.clock && given.zone === stored.zone
+  const further = stored.fraction.length - given.fraction.length
+  // PostgreSQL and Python omit zeros. The probe finds the same time with other zeros, unless Z sorts it elsewhere.
+  if (term.name === 'where')
+    return isAlike && (further === 0 || (stored.zone !== 'Z' && startOfTime(part) !== startOfTime(term.part)))
+  // A bound becomes its `startOfTime`. Only a stored Z sorts after the bound's further digits.
+  const isPrefix = given.zone === '' && stored !== OTHER && stored.clock.startsWith(given.clock)
+  return (isAlike || isPrefix) && (stored.zone !== 'Z' || further >= 0)
 }
 
 /** It shows no stored value, and is short whatever the fraction. */
-function patternOf({ clock, fraction, zone }: Spelling): string {
-  return zone === ' GMT' ? "'… GMT'" : `'0000-00-00${clock}${fraction.slice(0, 13).replace(/\d/g, '0')}${zone}'`
+function patternOf(spelling: Spelling): string {
+  const { clock, fraction, zone } = spelling
+  if (spelling === OTHER) return 'in a form other than ISO 8601'
+  return `in the form '0000-00-00${clock}${fraction.slice(0, 13).replace(/\d/g, '0')}${zone}'`
 }
 
-function timeTypes({ fields }: Index, position: number): string {
-  return `the types ${JSON.stringify({ [String(fields[position])]: 'time' })}`
+function replaceWith({ fields }: Index, position: number, type: FieldType): string {
+  return `replace the index with one that declares the types ${JSON.stringify({ [String(fields[position])]: type })}`
 }

@@ -22,7 +22,12 @@ const REJECTED: Record<FieldType, readonly unknown[]> = {
   ],
   number: [
     ...['1', true, { $numberLong: '9007199254740993' }, { $numberLong: '' }, { $numberInt: '1.5' }, { $numberInt: 1 }],
-    ...[{ $numberDouble: 'NaN' }, { $numberDouble: '0x10' }, { $numberDecimal: '1' }, { $date: { $numberLong: '1' } }],
+    ...[
+      { $numberDouble: 'NaN' },
+      { $numberDouble: '0x10' },
+      { $numberDecimal: '0.1234567890123456' },
+      { $date: { $numberLong: '1' } },
+    ],
   ],
   string: [1, false, { $oid: 'a' }],
   boolean: [0, 'true'],
@@ -120,6 +125,11 @@ collectionTest('without a type, a value of a type that no entry has is rejected,
   const indexes = { at: { fields: ['at'], unique: true }, by: { fields: ['by', 'at'] } } as const
   const events = new Collection(db, 'events', { indexes })
   assert.equal(await events.count({ index: 'at', to: 'any' }), 0)
+  const first = db.transact(async (tx) => {
+    await events.in(tx).put('new', { at: MS })
+    await events.in(tx).count({ index: 'at', to: '1' })
+  })
+  await assert.rejects(first, INVALID)
   await events.putMany([-1, 0, 1].map((n) => [`${n}`, { by: 'ada', at: MS + n }] as const))
   const wrong = { ...INVALID, message: /a string, but the field at of the index \w+ holds numbers/ }
   await using snapshot = await db.snapshot()
@@ -142,6 +152,27 @@ collectionTest('without a type, a value of a type that no entry has is rejected,
   await assert.rejects(events.count({ index: 'by', from: 1 }), { ...INVALID, message: /a number, .* holds strings/ })
   assert.equal(await events.find('at', { at: String(MS) }), undefined)
   assert.equal(await events.count({ index: 'at', to: MS }), 1)
+})
+
+collectionTest('a default is valid in a query, and rules out no other type', async ({ db }) => {
+  const tasks = new Collection(db, 'tasks', { indexes: { done: { fields: ['doneAt'], defaults: { doneAt: false } } } })
+  await tasks.put('1', {})
+  assert.equal(await tasks.count({ index: 'done', from: new Date(MS) }), 0)
+  await tasks.put('2', { doneAt: new Date(MS) })
+  await assert.rejects(tasks.count({ index: 'done', where: { doneAt: MS } }), { ...INVALID, message: /holds strings/ })
+  await tasks.del('1')
+  assert.equal(await tasks.count({ index: 'done', where: { doneAt: false } }), 0)
+})
+
+collectionTest('check reports a path into a wrapped number once', async ({ db }) => {
+  const fields = ['n.$numberLong']
+  const indexes = { path: { fields }, text: { fields, types: { 'n.$numberLong': 'string' } } } as const
+  const things = new Collection(db, 'things', { indexes })
+  await things.putMany(['10', '9'].map((id) => [id, { n: { $numberLong: id } }] as const))
+  assert.deepEqual(
+    (await things.check()).invalid.map(({ index, id }) => [index, id]),
+    [['path', '10']],
+  )
 })
 
 collectionTest('a field of mixed types is queried with either', async ({ db }) => {

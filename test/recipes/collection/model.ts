@@ -40,8 +40,9 @@ const NUMBERS = [
   [{ $numberDouble: '-Infinity' }],
   [-10, { $numberInt: '-10' }],
   [0, { $numberDouble: '-0.0' }],
+  [{ $numberDecimal: '0.000123456789012345' }],
   [9, { $numberLong: '9' }],
-  [9.5, { $numberDouble: '9.5' }],
+  [9.5, { $numberDouble: '9.5' }, { $numberDecimal: '9.50000000000000000000' }],
   [10, { $numberLong: '10' }, { $numberDouble: '1.0E+1' }],
   [2 ** 53, { $numberLong: '9007199254740992' }],
 ]
@@ -118,13 +119,15 @@ export function select<Value extends Fields>(
   return [...new Map(rows.map(({ id, value }) => [id, { id, value }])).values()]
 }
 
-/** Whether a field without a type has entries, but none with the type of its value in the query. */
+/** Whether a field without a type has entries besides its default, but none with the type of its value in the query. */
 export function hasForeignType(records: ReadonlyMap<string, Fields>, selection: Selection): boolean {
   const { fields, types, fixed = [], from, to, startsWith } = selection
   const tuples = [...records.values()].flatMap((record) => tuplesOf(record, selection))
   return [...fixed, from, to, startsWith].some((value, at) => {
     const i = Math.min(at, fixed.length)
     const isChecked = value !== undefined && fields[i] !== undefined && types?.[fields[i]] === undefined
-    return isChecked && tuples.length > 0 && !tuples.some((tuple) => typeof tuple[i] === typeof value)
+    const fallback = selection.defaults?.[fields[i] ?? '']
+    const others = tuples.filter((tuple) => tuple[i] !== fallback).map((tuple) => typeof tuple[i])
+    return isChecked && others.length > 0 && ![typeof fallback, ...others].includes(typeof value)
   })
 }

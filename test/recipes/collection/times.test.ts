@@ -28,11 +28,26 @@ collectionTest('a field that holds the JSON of a Date is queried with dates and 
       ])
     }
     assert.deepEqual(await ids({ from: '2027-03-03T10:00:00.000001Z' }), ['11'])
-    for (const to of [new Date(8e15), '9999-12-31T23:59:59.999999Z', '2027-03-03T11:30', '2027-03-04', '2028'])
+    for (const to of [
+      new Date(8e15),
+      '9999-12-31T23:59:59.999999Z',
+      '2027-03-03T11:30',
+      '2027-03-04',
+      '2028',
+      '2027-03-03T12\uffff',
+    ])
       assert.deepEqual(await ids({ from: TEN, to }), ['10', '11'])
-    for (const from of [TEN.toUTCString(), String(TEN), '2027-03-03 10:00', '2027-03-03T12:00:00 02:00'])
+    for (const from of [
+      TEN.toUTCString(),
+      String(TEN),
+      '2027-03-03 10:00',
+      '2027-03-03T12:00:00 02:00',
+      `${+TEN}`,
+      '2027-03-03 10:00:00 +0000 UTC',
+    ])
       await assert.rejects(ids({ from }), MISSPELT, from)
     await assert.rejects(ids({ where: { at: '2027-03-03' } }), MISSPELT)
+    await assert.rejects(events.find('at', { at: '2027-03-03T09:59:59.999999Z' }), MISSPELT)
     const other = '2027-03-03T10:30:00.5Z'
     await events.put('other', { at: other })
     assert.equal((await events.find('at', { at: other }))?.id, 'other')
@@ -40,7 +55,7 @@ collectionTest('a field that holds the JSON of a Date is queried with dates and 
 })
 
 collectionTest('any other time must be spelt as the stored ones are', async ({ db }) => {
-  const spellings = ['T10:00:00Z', 'T10:00:00+00:00', 'T10:00:00+01:00', ' 10:00:00+00']
+  const spellings = ['T10:00:00Z', 'T10:00:00+00:00', 'T10:00:00+01:00', ' 10:00:00+00', ' 10:00:00 +0000 UTC']
   for (const [i, spelling] of spellings.entries()) {
     const indexes = { at: { fields: ['at'], unique: true, defaults: { at: 0 } } } as const
     const events = new Collection(db, `events${i}`, { indexes })
@@ -52,12 +67,26 @@ collectionTest('any other time must be spelt as the stored ones are', async ({ d
       [['10'], ['10', '11'], ['none', '09']],
     )
     const padded = at.replace(':00:00', ':00:00.000000')
-    for (const other of [TEN, padded, ...spellings.toSpliced(i, 1).map((each) => `2027-03-03${each}`)]) {
+    await assert.rejects(ids({ where: { at: padded } }), MISSPELT)
+    if (i > 0) {
+      assert.deepEqual(
+        [await ids({ from: padded }), await ids({ to: padded })],
+        [
+          ['10', '11'],
+          ['none', '09'],
+        ],
+      )
+      assert.deepEqual(await ids({ where: { at: padded.replace('.000', '.500') } }), [])
+    }
+    for (const other of [TEN, ...spellings.toSpliced(i, 1).map((each) => `2027-03-03${each}`)]) {
       for (const query of [{ where: { at: other } }, { from: other }, { to: other }])
         await assert.rejects(ids(query), MISSPELT, `${at} ${JSON.stringify(query)}`)
       await assert.rejects(events.find('at', { at: other }), MISSPELT)
     }
   }
+  const digits = new Collection(db, 'digits', { indexes: AT })
+  await digits.put('1', { at: `${+TEN}` })
+  await assert.rejects(digits.list({ index: 'at', to: TEN }), MISSPELT)
   const days = new Collection(db, 'days', { indexes: AT })
   await days.put('1', { at: '2027-03-03' })
   await assert.rejects(days.list({ index: 'at', from: TEN }), { ...INVALID, message: /holds days/ })
@@ -77,6 +106,20 @@ collectionTest('a query follows a migration of the times by another process', as
   assert.deepEqual(await counts(), [2, 1])
   await other.migrate(({ at }) => ({ at: at.replace('T', ' ').replace('0Z', '+00') }))
   assert.deepEqual(await counts(), [2, 1])
+})
+
+collectionTest('the JSON of a Date in some records does not convert the bounds for the others', async ({ db }) => {
+  const events = new Collection(db, 'events', { indexes: { at: { fields: ['by', 'at'] } } })
+  const times = { js: TEN, pg: '2027-03-05 10:00:00.2+00', java: '2027-03-05T10:00:00.250123Z' }
+  await events.putMany(Object.entries(times).map(([by, at]) => [by, { by, at }] as const))
+  for (const by of ['pg', 'java'] as const)
+    for (const [bound, ids] of [
+      ['from', [by]],
+      ['to', []],
+    ] as const) {
+      assert.equal(await events.count({ index: 'at', where: { by: 'js' }, from: '2027-03-03T10:00:00Z' }), 1)
+      assert.deepEqual(idsOf(await events.list({ index: 'at', where: { by }, [bound]: times[by] })), ids)
+    }
 })
 
 collectionTest('a field of dates costs a probe only for the first text', async ({ db, spawn }) => {
@@ -125,7 +168,7 @@ collectionTest('a write keeps the microseconds of an indexed time that it does n
       await new Collection(db, `events${i}`).put('1', { at, n: 0 })
       await write()
       assert.partialDeepStrictEqual(await db.json().get(`events${i}/id/1`), { at })
-      await assertClean(events)
+      assert.match(String((await events.check()).invalid[0]?.message), /declare the type time/)
     }
     await events.update('1', (old) => ({ at: new Date(old.at.getTime() + 1) }))
     assert.deepEqual(await db.json().get(`events${i}/id/1`), { at: '2027-03-03T10:00:00.124Z' })
@@ -157,6 +200,27 @@ collectionTest(
   },
 )
 
+collectionTest('only migrate without a function respells a time, for an index without a type', async ({ db }) => {
+  const at = '2027-03-03 10:00:00+00'
+  const indexes = { ...AT, typed: { fields: ['at'], types: { at: 'time' } } } as const
+  await new Collection(db, 'events', { indexes }).put('1', { at })
+  const events = new Collection(db, 'events', { schema: EVENT, indexes })
+  await events.update('1', (old) => ({ ...old, n: 1 }))
+  await events.migrate((old) => ({ ...old, n: 2 }))
+  assert.deepEqual(await db.json().get('events/id/1'), { at, n: 2 })
+  await events.migrate()
+  assert.deepEqual(await db.json().get('events/id/1'), { at: TEN.toJSON(), n: 2 })
+})
+
+collectionTest('a time that the schema changes is stored as it reads, whatever its digits', async ({ db }) => {
+  const schema = z.object({ at: z.coerce.date().overwrite((at) => new Date(new Date(at).setUTCMilliseconds(0))) })
+  await db.json().put('events/id/1', { at: '2027-03-03T10:00:00.123456Z' })
+  const events = new Collection(db, 'events', { schema, indexes: { at: { fields: ['at'], types: { at: 'time' } } } })
+  await assert.rejects(events.build(), { reason: 'invalid-record' })
+  await events.migrate()
+  assert.deepEqual(await db.json().get('events/id/1'), { at: TEN.toJSON() })
+})
+
 collectionTest('a Date bounds the times in UTC that have further digits', async ({ db }) => {
   const events = new Collection(db, 'events', { indexes: AT })
   await events.putMany(
@@ -164,6 +228,8 @@ collectionTest('a Date bounds the times in UTC that have further digits', async 
   )
   const [from, to] = [new Date('2027-03-03T10:00:00.123Z'), new Date('2027-03-03T10:00:00.124Z')]
   assert.deepEqual(idsOf(await events.list({ index: 'at', from, to })).sort(), ['123', '123456'])
+  await events.del('123')
+  await assert.rejects(events.list({ index: 'at', where: { at: from } }), MISSPELT)
 })
 
 collectionTest('an element that is changed or moved keeps the microseconds of its times', async ({ db }) => {

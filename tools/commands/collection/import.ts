@@ -15,7 +15,7 @@ import { ProgressLine } from '../../cli/progress.ts'
 import { InvalidLineError } from '../../transfer/import/line-file.ts'
 import { idsOf, printSummary, toCliError, withClient } from './connection.ts'
 import { jsonName, requireCollection, writableCollection } from './definitions.ts'
-import { addCommand, dropCommand } from './indexes.ts'
+import { addCommand, canAdd, dropCommand } from './indexes.ts'
 import { invalidRecord, objectsOf } from './json-objects.ts'
 import { type FileRecord, recordOf } from './record-format.ts'
 
@@ -153,7 +153,7 @@ async function rejection(session: Session, fullName: Key, error: FlotillaError, 
   // Records are written one by one, so a value that a later line releases is still taken.
   const { name, definition } = await requireCollection(session, fullName)
   const index = parseDefinition(definition, name).indexes.find(
-    (each) => each.name === (error.details as { readonly index?: string }).index,
+    (each) => each.name === (error.details as { readonly index?: string }).index && canAdd(each),
   )
   const next = index && [
     `${dropCommand(fullName, index.name)}    before the import; stop the other writers first`,

@@ -102,10 +102,20 @@ function parseMap<Option extends 'defaults' | 'types'>(
   throw new UsageError(`${flag} must be a JSON object, such as '${example}'`)
 }
 
+/** The position of the first wrapper in a path, or -1. */
+function wrapperIn(field: string): number {
+  return field.split('.').findIndex((name, i) => i > 0 && typeOfWrapper(name) !== undefined)
+}
+
+/** Whether `add-index` can add this stored index again. */
+export function canAdd({ fields, types = {} }: Index): boolean {
+  return fields.every((field) => !field.includes(',') && (Object.hasOwn(types, field) || wrapperIn(field) < 0))
+}
+
 /** The text in a wrapper of MongoDB does not sort by its value. */
 function rejectWrapperPath(field: string): void {
   const names = field.split('.')
-  const at = names.findIndex((name, i) => i > 0 && typeOfWrapper(name) !== undefined)
+  const at = wrapperIn(field)
   if (at < 0) return
   const outer = names.slice(0, at).join('.')
   const types = (path: string, type: unknown): string => `--types ${shellWord(JSON.stringify({ [path]: type }))}`

@@ -79,7 +79,7 @@ function textOf(action: Action, report: Report, rebuild: string): string {
   ]
   const failure =
     duplicates.length + invalid.length > 0
-      ? `failed: ${RECORDS_REMAIN}\ncorrect or delete them, and then run: ${rebuild}`
+      ? `failed: ${RECORDS_REMAIN}\ncorrect the records or their index, and then run: ${rebuild}`
       : `failed\nrepair the indexes with: ${rebuild}`
   const success = isCheck ? 'passed' : 'rebuilt'
   const sections = [summary, findings.map((line) => printable(line)).join('\n'), ok ? success : failure]
