@@ -80,8 +80,8 @@ export class Command {
  * long after its deadline, or fail another long before. Distant deadlines count as equal, which bounds the commits.
  */
 export function hasSimilarDeadline(nowMs: number, command: Command, other: Command = command): boolean {
-  const latestMs = nowMs + LIMITS.requestTimeoutMsDefault
-  return Math.abs(Math.min(latestMs, command.deadlineMs) - Math.min(latestMs, other.deadlineMs)) <= LATE_COMMIT_MS
+  if (Math.min(command.deadlineMs, other.deadlineMs) > nowMs + LIMITS.requestTimeoutMsDefault) return true
+  return Math.abs(command.deadlineMs - other.deadlineMs) <= LATE_COMMIT_MS
 }
 
 /** A commit is tried until the last of its commands' deadlines, but not long after the first. */
