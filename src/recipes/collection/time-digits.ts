@@ -40,7 +40,10 @@ export function missortedTime(record: unknown, output: unknown, index: Index): s
     if (typeOfField(index, each) !== undefined || ![stored].flat().some(isMissorted)) return false
     return keepsTimes(stored, each.split('.').reduce(childOf, new Output(output).tree), false)
   })
-  return field && `its ${field} has microseconds, and is not spelt as a Date is; declare the type time for that field`
+  return (
+    field &&
+    `its ${field} has microseconds, and is not spelt as a Date is; declare the type time, after migrate() has added any missing zone`
+  )
 }
 
 /** A value that an output has as a time. */

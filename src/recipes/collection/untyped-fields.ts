@@ -84,7 +84,7 @@ export class Probe {
       // In a field of mixed spellings, each must stay possible to match.
       if (term.name === 'where' && (await this.#keys(prefixOfTerms(terms, term.position + 1), 1)).length > 0) continue
       if (!cached.has(term.position)) {
-        const stored = (await this.#parts(terms, term)).map(spellingOf).find((each) => each !== undefined)
+        const stored = spellingOf((await this.#parts(terms, term)).find((part) => this.#isWitness(term, part)) ?? '')
         if (stored === undefined || !isDateJson(stored)) continue
         cached.add(term.position)
       }
@@ -102,7 +102,7 @@ export class Probe {
     for (const term of checked) {
       if (term.isTyped || (term.name === 'where' && matches.length > 0)) continue
       const parts = matches.map(({ key }) => partAt(key, this.#base, term.position))
-      if (!parts.some((part) => isWitness(term, part))) parts.push(...(await this.#parts(terms, term)))
+      if (!parts.some((part) => this.#isWitness(term, part))) parts.push(...(await this.#parts(terms, term)))
       const error = this.#wrongType(term, parts) ?? this.#wrongSpelling(term, parts)
       if (error !== undefined) return error
     }
@@ -121,8 +121,9 @@ export class Probe {
   #wrongSpelling(term: Term, parts: readonly string[]): FlotillaError | undefined {
     const isOther = typeof term.value === 'string' && OTHER_TIME.test(term.value)
     const given = term.name === 'startsWith' ? undefined : (spellingOf(term.part) ?? (isOther ? OTHER : undefined))
-    if (given === undefined) return undefined
-    const other = parts.find((part) => !isComparable(term, given, part))
+    const fallback = this.#defaultOf(term)
+    if (given === undefined || term.part === fallback) return undefined
+    const other = parts.find((part) => part !== fallback && !isComparable(term, given, part))
     if (other === undefined) return undefined
     const stored = spellingOf(other) ?? OTHER
     if (stored.clock === '') return this.#error(term, 'a time', 'days', "pass a day, such as '2027-01-31'")
@@ -131,7 +132,12 @@ export class Probe {
     return this.#error(term, `a time ${patternOf(given)}`, `times ${patternOf(stored)}`, hint)
   }
 
-  /** The index's default shows that its type is valid, and says nothing about the others. */
+  #isWitness(term: Term, part: string): boolean {
+    if (!isUntypedTime(term)) return part[0] === term.part[0]
+    return part !== this.#defaultOf(term) && spellingOf(part) !== undefined
+  }
+
+  /** The index's default shows that its type is valid, and says nothing about other types or spellings. */
   #defaultOf({ position }: Term): string | undefined {
     return encodeTyped(own(this.#index.defaults, String(this.#index.fields[position])), undefined, this.#index)
   }
@@ -151,12 +157,13 @@ export class Probe {
       keys.some((key) => {
         const part = partAt(key, this.#base, term.position)
         parts.push(part)
-        return isWitness(term, part)
+        return this.#isWitness(term, part)
       })
     const ofType = prefixOfTerms(terms, term.position) + term.part.charAt(0)
     if (ENCODED_TIME.test(term.part)) {
       const near = term.name === 'where' ? startOfTime(term.part).slice(1) : term.part.slice(1, 1 + DAY_CHARS)
       if (find(await this.#keys(ofType, 1, near))) return parts
+      if (term.position > 0 && find(await this.#keys(ofType, 1, '0'))) return parts
     }
     this.#first ??= this.#keys('', 1)
     if (find(await this.#first) || parts.length === 0) return parts
@@ -218,10 +225,6 @@ function partAt(key: string, base: string, position: number): string {
   return key.slice(start, key.indexOf('!', start) + 1)
 }
 
-function isWitness(term: Term, part: string): boolean {
-  return isUntypedTime(term) ? spellingOf(part) !== undefined : part[0] === term.part[0]
-}
-
 /** Returns undefined unless the encoded value is a day or a time. */
 function spellingOf(part: string): Spelling | undefined {
   const match = ENCODED_TIME.exec(part)
@@ -239,6 +242,8 @@ function isDateJson({ clock, fraction, zone }: Spelling): boolean {
 function isComparable(term: Term, given: Spelling, part: string): boolean {
   const stored = spellingOf(part)
   if (stored === undefined) return given === OTHER || !/^s\d{9,19}!$/.test(part)
+  // Digits beside days are more likely an id or a phone number.
+  if (given === OTHER && stored.clock === '' && !GMT.test(term.part)) return true
   if (term.isConverted) return isDateJson(stored)
   const isAlike = given.clock === stored.clock && given.zone === stored.zone
   const further = stored.fraction.length - given.fraction.length

@@ -122,6 +122,27 @@ collectionTest('the JSON of a Date in some records does not convert the bounds f
     }
 })
 
+collectionTest('the entries that where selects decide the spelling before any others', async ({ db }) => {
+  const events = new Collection(db, 'events', { indexes: { at: { fields: ['by', 'at'] } } })
+  const values = { a: TEN, b: '2027-03-03 10:00:00+00', born: '1990-01-05', phone: '4155551234' }
+  await events.putMany(Object.entries(values).map(([by, at]) => [by, { by, at }] as const))
+  assert.equal(await events.count({ index: 'at', where: { by: 'b' }, to: '2027-03-04 00:00:00+00' }), 1)
+  await assert.rejects(events.count({ index: 'at', where: { by: 'b', at: TEN } }), MISSPELT)
+  await events.del('a')
+  await events.del('b')
+  assert.equal(await events.count({ index: 'at', where: { by: 'phone', at: '4155550000' } }), 0)
+})
+
+collectionTest('a default that looks like a time has no say in the spelling', async ({ db }) => {
+  const never = '9999-12-31'
+  const events = new Collection(db, 'events', { indexes: { at: { fields: ['at'], defaults: { at: never } } } })
+  await events.put('1', { at: TEN })
+  assert.equal(await events.count({ index: 'at', where: { at: never } }), 0)
+  await events.put('2', {})
+  for (const from of [new Date(+TEN + 1), '2027-03-04T12:00:00+02:00'])
+    assert.deepEqual(idsOf(await events.list({ index: 'at', from })), ['2'])
+})
+
 collectionTest('a field of dates costs a probe only for the first text', async ({ db, spawn }) => {
   await new Collection(db, 'events', { indexes: AT }).putMany(hours((hour) => new Date(`2027-03-03T${hour}:00Z`)))
   const process = spawn()
