@@ -5,8 +5,8 @@
  * 1. ISO text is converted to the JSON of a `Date` if the field holds that. No other spelling is converted.
  * 2. The query runs.
  * 3. Each value needs a witness: an entry of its type, and for a time, one that is a time. The matches usually have one.
- *    Otherwise a probe reads entries until it meets one: for a time, the next from its day or itself on; the first of the index;
- *    the first of that type among those that `where` selects; and for any but the first field, the first 1,000.
+ *    Otherwise a probe reads entries until it meets one: a time near the value among those that `where` selects, the
+ *    first of the index, the first of that type that `where` selects, and for any but the first field, the first 1,000.
  * 4. The query is rejected if there are entries but none of that type, or if one of them is spelt differently.
  *
  * Only the finding of step 1 is cached. Step 3 verifies it in every query, so it decides no result.
