@@ -310,6 +310,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   collections: [
     'test/recipes/collection/deploys.test.ts',
     'test/recipes/collection/times.test.ts',
+    'test/recipes/collection/field-types.test.ts',
     'test/recipes/collection/index-options.test.ts',
     'test/recipes/collection/bulk.test.ts',
     'test/recipes/collection/writes.test.ts',
