@@ -119,13 +119,10 @@ for (const [name, send] of Object.entries(GROUPED))
   onOneStore(`${name} share a commit and its timeout only if their deadlines are similar`, async (cluster) => {
     const router = cluster.routerOf('s1')
     const timeouts: number[] = []
-    for (const method of ['commit', 'commitReceipts'] as const) {
-      const commit = router[method]
-      router[method] = (request: Parameters<typeof commit>[0], ...rest: unknown[]) => {
-        const { timeoutMs = 0 } = rest.at(-1) as { timeoutMs?: number }
-        if (request.operations.some(({ key }) => key.startsWith('jobs/items/'))) timeouts.push(timeoutMs)
-        return Reflect.apply(commit, router, [request, ...rest])
-      }
+    const { commit } = router
+    router.commit = (request, options) => {
+      if (request.operations.some(({ key }) => key.startsWith('jobs/items/'))) timeouts.push(options.timeoutMs ?? 0)
+      return commit.call(router, request, options)
     }
     await Promise.all([1_900, 500, 1_500, 500].map((timeoutMs) => send(router, timeoutMs)))
     assert.deepEqual(
