@@ -73,6 +73,16 @@ for (const [runMs, runs] of [
         )
       }))
 
+test('a slow call that has time for many runs gets a longer second turn', () =>
+  withShards(1, [], async (cluster) => {
+    const writer = newClient(cluster, 1, false)
+    await beside(
+      1,
+      () => writer.increment('x').then(() => sleep(50)),
+      async () => assert.equal(await runsOf(cluster.client, ['x'], 2_500, 'y', 60_000), 3),
+    )
+  }))
+
 for (const [callers, written] of [
   [6, 'invoice'],
   [6, 'total/0'],
