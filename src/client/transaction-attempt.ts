@@ -229,6 +229,12 @@ export class Attempt extends TxBase implements CommitHooks {
     if (checks.some(({ key, revision }) => this.#reads.get(toKey(key))?.revision !== revision)) throw leaseLost()
   }
 
+  putKeys(prefix: Key): Key[] {
+    return [...this.#writes].flatMap(([key, writes]) =>
+      key.startsWith(prefix) && writes.at(-1)?.op === 'put' ? key : [],
+    )
+  }
+
   defer(work: Promise<void>): void {
     // It is not awaited if the transaction's function throws.
     work.catch(() => {})

@@ -51,12 +51,12 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
     breaks: 'a query is right or rejected',
   },
   {
-    id: 'collection: trust the cached spelling of a field',
+    id: 'collection: convert a bound beside a time in another spelling',
     area: 'collections',
     file: 'src/recipes/collection/untyped-fields.ts',
-    before: 'if (!usesCache) cached.clear()',
-    after: '',
-    breaks: 'a cached spelling decides no result',
+    before: 'times.every(isDateJson)',
+    after: 'times.some(isDateJson)',
+    breaks: 'a query is right or rejected',
   },
   {
     id: 'collection: compare times of different zones as text',

@@ -23,6 +23,7 @@ const WRAPPERS = new Map<string, FieldType>([
 /** RFC 3339, with the years of `Date`, the offsets of PostgreSQL, and the omitted seconds of Java. */
 const TIME =
   /^(\d{4}|[+-]\d{6})-(\d\d)-(\d\d)[T ]([01]\d|2[0-3]):([0-5]\d)(?::([0-5]\d|60)(?:\.(\d{1,9}))?)?(?:Z|([+-])([01]\d|2[0-3])(?::?([0-5]\d)(?::([0-5]\d))?)?)$/i
+const CYCLE_SECONDS = 146_097 * 86_400
 const INTEGER = /^-?\d{1,19}$/
 const DOUBLE = /^-?(?:Infinity|\d+(?:\.\d+)?(?:e[+-]?\d+)?)$/i
 /** Doubles keep the order of all decimals with up to 15 significant digits. */
@@ -71,16 +72,21 @@ function fromMs(ms: number): Instant | undefined {
   return { seconds, nanoseconds: (ms - seconds * 1000) * 1e6 }
 }
 
+/** A page parses the time of each of its records. */
 function parseTime(text: string): Instant | undefined {
-  const [, year, month, day, hours, minutes, seconds, fraction = '', sign, ...offset] = TIME.exec(text) ?? []
-  // Unlike `Date.UTC`, this keeps the years below 100.
-  const date = new Date(0)
-  date.setUTCFullYear(Number(year), Number(month) - 1, Number(day))
-  if (date.getUTCMonth() !== Number(month) - 1) return undefined
+  const match = TIME.exec(text)
+  if (match === null) return undefined
+  const [year, month, day] = [Number(match[1]), Number(match[2]), Number(match[3])]
+  // `Date.UTC` reads a year below 100 as 1900 and more. The calendar repeats after 400 years.
+  const cycles = year >= 0 && year < 100 ? 1 : 0
+  const ms = Date.UTC(year + 400 * cycles, month - 1, day)
+  if (Number.isNaN(ms) || month < 1 || month > 12 || day < 1) return undefined
+  if (day > 28 && new Date(ms).getUTCDate() !== day) return undefined
+  const offset = toSeconds(match[9], match[10], match[11]) * (match[8] === '-' ? -1 : 1)
+  const fraction = match[7] ?? ''
   return {
-    seconds:
-      date.getTime() / 1000 + toSeconds(hours, minutes, seconds) - toSeconds(...offset) * (sign === '-' ? -1 : 1),
-    nanoseconds: Number(fraction.padEnd(9, '0')),
+    seconds: ms / 1000 - cycles * CYCLE_SECONDS + toSeconds(match[4], match[5], match[6]) - offset,
+    nanoseconds: Number(fraction) * 10 ** (9 - fraction.length),
   }
 }
 

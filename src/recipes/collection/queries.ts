@@ -31,7 +31,7 @@ import {
 } from './query-range.ts'
 import { parseRecord } from './record-json.ts'
 import { type Decode, isUnreadable } from './records.ts'
-import { type EntryPage, type EntryRange, fetchEntries, rangeOfEntry, type Source, sourceOf } from './sources.ts'
+import { type EntryPage, type EntryRange, fetchEntries, rangeOfEntry, type Source } from './sources.ts'
 import type { Page, StoredRecord } from './types.ts'
 import { asDate, isUntypedTime, Probe } from './untyped-fields.ts'
 
@@ -210,21 +210,13 @@ async function readChecked(
   isChecked: (term: Term) => boolean,
   read: (terms: readonly Term[]) => Promise<Match[] | typeof INDEX_CHANGED>,
 ): Promise<Match[] | typeof INDEX_CHANGED> {
-  const probe = new Probe(catalog.layout, index, source)
-  const converts = given.some((term) => asDate(index, term))
-  for (let usesCache = true; ; usesCache = false) {
-    const terms = converts ? await probe.convert(given, usesCache) : given
-    const matches = await read(terms)
-    if (matches === INDEX_CHANGED) return matches
-    const checked = terms.filter(isChecked)
-    // A transaction checks the values itself only to confirm an error, because its probes join the read set.
-    const hooks = txScopeOf(source)?.hooks
-    const outside = hooks && new Probe(catalog.layout, index, sourceOf(catalog, hooks.requestOptions()))
-    if (outside && (await outside.rejection(terms, checked, matches)) === undefined) return matches
-    const error = await probe.rejection(terms, checked, matches)
-    if (error === undefined) return matches
-    if (!converts || !usesCache) throw error
-  }
+  if (given.every(({ isTyped }) => isTyped)) return await read(given)
+  const probe = new Probe(catalog, index, source)
+  const terms = await probe.convert(given)
+  const matches = await read(terms)
+  const error = matches === INDEX_CHANGED ? undefined : await probe.rejection(terms, terms.filter(isChecked), matches)
+  if (error !== undefined) throw error
+  return matches
 }
 
 export async function find<Value>(

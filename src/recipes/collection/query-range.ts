@@ -35,8 +35,8 @@ export interface Term {
   readonly value: unknown
   /** The encoded value. */
   readonly part: string
-  /** Set if `part` is the JSON of a `Date` instead of the given text. */
-  readonly isConverted?: true
+  /** The encoded text, if `part` is the JSON of a `Date` instead. */
+  readonly text?: string
 }
 
 /** The keys that a query selects, relative to the prefix of its index or of the records. */

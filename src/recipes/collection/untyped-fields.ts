@@ -2,29 +2,31 @@
  * Guards the queries of fields without a declared type. Such a field sorts by JSON type, and its times sort as text, so a
  * value of another type or spelling would select the wrong entries. Only the entries tell what the field holds.
  *
- * 1. ISO text is converted to the JSON of a `Date` if the field holds that. No other spelling is converted.
+ * A value's neighbours are the entries directly before and after it, among those that `where` selects. Values of one type
+ * are adjacent, and so are times, so the neighbours show whether there are any.
+ *
+ * 1. ISO text is converted to the JSON of a `Date` if that is the spelling of its neighbours. No other spelling is converted.
  * 2. The query runs.
  * 3. Each value needs a witness: an entry of its type, and for a time, one that is a time. The matches usually have one.
- *    Otherwise a probe reads entries until it meets one: a time near the value among those that `where` selects, the
- *    first of the index, the first of that type that `where` selects, and for any but the first field, the first 1,000.
- * 4. The query is rejected if there are entries but none of that type, or if one of them is spelt differently.
+ *    Otherwise the index's first entry or a neighbour must be one, or for any but the first field, one of the first 1,000.
+ * 4. The query is rejected if there are entries but none of that type, or if any that was read is spelt differently.
  *
- * Only the finding of step 1 is cached. Step 3 verifies it in every query, so it decides no result.
+ * Nothing is cached, so the outcome depends only on the query and the entries. The probes of a transaction read the committed
+ * entries and add its own, so that they do not join its read set.
  */
-import { utf8DecodeLossy } from '../../base/index.ts'
-import { invalidArgument } from '../../client/index.ts'
+import { bytesToLatin1, latin1ToBytes, utf8DecodeLossy, utf8Encode } from '../../base/index.ts'
+import { invalidArgument, txScopeOf } from '../../client/index.ts'
 import type { FlotillaError } from '../../protocol/error-api/index.ts'
 import { LISTED_MAX } from './backfill.ts'
-import type { Declaration } from './definition.ts'
+import type { Catalog, Declaration } from './definition.ts'
 import { instantOf, typeOfWrapper } from './field-types.ts'
 import { encodeTyped, type Index, type Layout, typeOfField, typeOfPart } from './layout.ts'
 import { ENCODED_TIME, encodeDate, prefixOfTerms, startOfTime, type Term } from './query-range.ts'
 import { own } from './record-json.ts'
-import type { Source } from './sources.ts'
+import { type EntryRange, type Source, sourceOf } from './sources.ts'
 import type { FieldType, InvalidRecord } from './types.ts'
 
 const SAMPLE_ENTRIES = 1_000
-const DAY_CHARS = 10
 /** An encoded result of `Date.toString` or `toUTCString`. */
 const GMT = /^s[a-z]{3},?#20.{1,50}#20GMT/i
 /** Digits since 1970, or a time with any other zone. Such text counts as a time only beside stored ones. */
@@ -40,9 +42,6 @@ interface Spelling {
   readonly zone: string
 }
 
-/** The positions of the fields that were found to hold the JSON of a `Date`. Each catalog has its own index objects. */
-const dateFields = new WeakMap<Index, Set<number>>()
-
 /** Whether the term is a time in a field without a type. */
 export function isUntypedTime({ name, part, isTyped }: Term): boolean {
   return !isTyped && name !== 'startsWith' && spellingOf(part) !== undefined
@@ -56,7 +55,7 @@ export function asDate(index: Declaration, term: Term): Term | undefined {
   // Among whole milliseconds, the next one is an equivalent bound, and none is equal.
   if (term.name === 'where' && nanoseconds % 1e6 !== 0) return undefined
   const part = encodeDate(new Date(seconds * 1000 + Math.ceil(nanoseconds / 1e6)), term.name, index)
-  return part === term.part ? undefined : { ...term, part, isConverted: true }
+  return part === term.part ? undefined : { ...term, part, text: term.part }
 }
 
 /** The probes of one query. */
@@ -64,31 +63,29 @@ export class Probe {
   readonly #index: Index
   readonly #base: string
   readonly #source: Source
-  #first: Promise<string[]> | undefined
+  readonly #uncommitted: (prefix: string) => string[]
+  readonly #reads = new Map<string, Promise<string[]>>()
 
-  constructor(layout: Layout, index: Index, source: Source) {
+  constructor(catalog: Catalog, index: Index, source: Source) {
+    const hooks = txScopeOf(source)?.hooks
     this.#index = index
-    this.#base = layout.prefixOf(index)
-    this.#source = source
+    this.#base = catalog.layout.prefixOf(index)
+    this.#source = hooks ? sourceOf(catalog, hooks.requestOptions()) : source
+    this.#uncommitted = (prefix) => {
+      const namespace = bytesToLatin1(catalog.scope.namespace)
+      const keys = hooks?.putKeys(namespace + bytesToLatin1(utf8Encode(prefix))) ?? []
+      return keys.map((key) => utf8DecodeLossy(latin1ToBytes(key.slice(namespace.length))))
+    }
   }
 
   /** Converts the times of the fields that hold the JSON of a `Date`. */
-  async convert(given: readonly Term[], usesCache: boolean): Promise<Term[]> {
-    const cached = dateFields.get(this.#index) ?? new Set()
-    dateFields.set(this.#index, cached)
-    if (!usesCache) cached.clear()
+  async convert(given: readonly Term[]): Promise<Term[]> {
     const terms = [...given]
     for (const [i, term] of given.entries()) {
       const date = asDate(this.#index, term)
       if (date === undefined) continue
-      // In a field of mixed spellings, each must stay possible to match.
-      if (term.name === 'where' && (await this.#keys(prefixOfTerms(terms, term.position + 1), 1)).length > 0) continue
-      if (!cached.has(term.position)) {
-        const stored = spellingOf((await this.#parts(terms, term)).find((part) => this.#isWitness(term, part)) ?? '')
-        if (stored === undefined || !isDateJson(stored)) continue
-        cached.add(term.position)
-      }
-      terms[i] = date
+      const times = hasRangeOfText(date) ? undefined : this.#timesIn(term, await this.#neighbours(terms, term))
+      if (times === undefined || (times.length > 0 && times.every(isDateJson))) terms[i] = date
     }
     return terms
   }
@@ -120,7 +117,8 @@ export class Probe {
 
   #wrongSpelling(term: Term, parts: readonly string[]): FlotillaError | undefined {
     const isOther = typeof term.value === 'string' && OTHER_TIME.test(term.value)
-    const given = term.name === 'startsWith' ? undefined : (spellingOf(term.part) ?? (isOther ? OTHER : undefined))
+    const text = term.text ?? term.part
+    const given = term.name === 'startsWith' ? undefined : (spellingOf(text) ?? (isOther ? OTHER : undefined))
     const fallback = this.#defaultOf(term)
     if (given === undefined || term.part === fallback) return undefined
     const other = parts.find((part) => part !== fallback && !isComparable(term, given, part))
@@ -133,8 +131,11 @@ export class Probe {
   }
 
   #isWitness(term: Term, part: string): boolean {
-    if (!isUntypedTime(term)) return part[0] === term.part[0]
-    return part !== this.#defaultOf(term) && spellingOf(part) !== undefined
+    return isUntypedTime(term) ? this.#timesIn(term, [part]).length > 0 : part[0] === term.part[0]
+  }
+
+  #timesIn(term: Term, parts: readonly string[]): Spelling[] {
+    return parts.flatMap((part) => (part === this.#defaultOf(term) ? [] : (spellingOf(part) ?? [])))
   }
 
   /** The index's default shows that its type is valid, and says nothing about other types or spellings. */
@@ -150,34 +151,33 @@ export class Probe {
     )
   }
 
-  /** Values of the term's field, up to the first witness. */
+  /** Values of the term's field, which include a witness if one is found. */
   async #parts(terms: readonly Term[], term: Term): Promise<string[]> {
-    const parts: string[] = []
-    const find = (keys: readonly string[]): boolean =>
-      keys.some((key) => {
-        const part = partAt(key, this.#base, term.position)
-        parts.push(part)
-        return this.#isWitness(term, part)
-      })
-    const ofType = prefixOfTerms(terms, term.position) + term.part.charAt(0)
-    if (ENCODED_TIME.test(term.part)) {
-      const near = term.name === 'where' ? startOfTime(term.part).slice(1) : term.part.slice(1, 1 + DAY_CHARS)
-      if (find(await this.#keys(ofType, 1, near))) return parts
-      if (term.position > 0 && find(await this.#keys(ofType, 1, '0'))) return parts
-    }
-    this.#first ??= this.#keys('', 1)
-    if (find(await this.#first) || parts.length === 0) return parts
-    if (find(await this.#keys(ofType, 1, isUntypedTime(term) ? '0' : ''))) return parts
-    if (parts.some((part) => part[0] === term.part[0])) return parts
-    if (term.position > 0) find(await this.#keys('', SAMPLE_ENTRIES))
-    if (parts.every((part) => part === this.#defaultOf(term))) find(await this.#keys('', 1, '', true))
+    const isTime = isUntypedTime(term)
+    const parts = isTime ? await this.#neighbours(terms, term) : []
+    const lacksType = (): boolean => !parts.some((part) => part[0] === term.part[0])
+    if (!parts.some((part) => this.#isWitness(term, part))) parts.push(...(await this.#read(term, '', {})))
+    if (parts.length === 0) return parts
+    if (!isTime && lacksType()) parts.push(...(await this.#neighbours(terms, term)))
+    if (term.position > 0 && lacksType()) parts.push(...(await this.#read(term, '', { limit: SAMPLE_ENTRIES })))
     return parts
   }
 
-  async #keys(fields: string, limit: number, start = '', reverse = false): Promise<string[]> {
-    const prefix = this.#base + fields
-    const entries = this.#source.scan({ prefix, start: prefix + start, limit, reverse })
-    return await Array.fromAsync(entries, ({ key }) => utf8DecodeLossy(key))
+  async #neighbours(terms: readonly Term[], term: Term): Promise<string[]> {
+    const fields = prefixOfTerms(terms, term.position)
+    const text = term.text ?? term.part
+    const at = this.#base + fields + (term.name === 'where' ? text : startOfTime(text))
+    const sides = [{ end: at, reverse: true }, { start: at }]
+    return (await Promise.all(sides.map((side) => this.#read(term, fields, side)))).flat()
+  }
+
+  /** The term's field in the first entry of a range, or in the first `limit`. */
+  async #read({ position }: Term, fields: string, bounds: Partial<EntryRange>): Promise<string[]> {
+    const range = { prefix: this.#base + fields, limit: 1, ...bounds }
+    const id = JSON.stringify(range)
+    const keys = this.#reads.get(id) ?? Array.fromAsync(this.#source.scan(range), ({ key }) => utf8DecodeLossy(key))
+    this.#reads.set(id, keys)
+    return [...(await keys), ...this.#uncommitted(range.prefix)].map((key) => partAt(key, this.#base, position))
   }
 }
 
@@ -238,13 +238,18 @@ function isDateJson({ clock, fraction, zone }: Spelling): boolean {
   return clock === 'T00:00:00' && fraction.length === 4 && zone === 'Z'
 }
 
+/** Whether a converted bound selects the same keys as its text, as most times in UTC do. It then needs no probe. */
+function hasRangeOfText({ name, part, text = '' }: Term): boolean {
+  return name !== 'where' && startOfTime(part) === startOfTime(text)
+}
+
 /** Whether the term compares with a stored value as their times do, or that value is no time. */
 function isComparable(term: Term, given: Spelling, part: string): boolean {
   const stored = spellingOf(part)
   if (stored === undefined) return given === OTHER || !/^s\d{9,19}!$/.test(part)
   // Digits beside days are more likely an id or a phone number.
   if (given === OTHER && stored.clock === '' && !GMT.test(term.part)) return true
-  if (term.isConverted) return isDateJson(stored)
+  if (term.text !== undefined && (isDateJson(stored) || !hasRangeOfText(term))) return isDateJson(stored)
   const isAlike = given.clock === stored.clock && given.zone === stored.zone
   const further = stored.fraction.length - given.fraction.length
   // PostgreSQL and Python omit zeros. The probe finds the same time with other zeros, unless Z sorts it elsewhere.

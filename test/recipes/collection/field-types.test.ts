@@ -127,7 +127,7 @@ collectionTest('without a type, a value of a type that no entry has is rejected,
   assert.equal(await events.count({ index: 'at', to: 'any' }), 0)
   const first = db.transact(async (tx) => {
     await events.in(tx).put('new', { at: MS })
-    await events.in(tx).count({ index: 'at', to: '1' })
+    await events.in(tx).count({ index: 'at', from: '1' })
   })
   await assert.rejects(first, INVALID)
   await events.putMany([-1, 0, 1].map((n) => [`${n}`, { by: 'ada', at: MS + n }] as const))

@@ -143,15 +143,40 @@ collectionTest('a default that looks like a time has no say in the spelling', as
     assert.deepEqual(idsOf(await events.list({ index: 'at', from })), ['2'])
 })
 
-collectionTest('a field of dates costs a probe only for the first text', async ({ db, spawn }) => {
-  await new Collection(db, 'events', { indexes: AT }).putMany(hours((hour) => new Date(`2027-03-03T${hour}:00Z`)))
-  const process = spawn()
-  const events = new Collection(process.db, 'events', { indexes: AT })
-  await events.list({ index: 'at' })
-  const trips = []
-  for (const from of [TEN, '2027-03-03T10:00:00Z', '2027-03-03T11:00:00+01:00'])
-    trips.push(await process.roundTrips(() => events.list({ index: 'at', from })))
-  assert.deepEqual(trips, [1, 2, 1])
+collectionTest(
+  'a field of dates costs probes only for text whose conversion moves the bound',
+  async ({ db, spawn }) => {
+    await new Collection(db, 'events', { indexes: AT }).putMany(hours((hour) => new Date(`2027-03-03T${hour}:00Z`)))
+    const process = spawn()
+    const events = new Collection(process.db, 'events', { indexes: AT })
+    await events.list({ index: 'at' })
+    const trips = []
+    for (const from of [TEN, '2027-03-03T10:00:00Z', '2027-03-03T10:00:00+00:00', '2027-03-03T11:00:00+01:00'])
+      trips.push(await process.roundTrips(() => events.list({ index: 'at', from })))
+    assert.deepEqual(trips, [1, 1, 1, 3])
+  },
+)
+
+collectionTest(
+  'a bound is not converted beside a time in another spelling, whatever was queried before',
+  async ({ db }) => {
+    const events = new Collection(db, 'events', { indexes: AT })
+    const java = '2027-03-03T10:00:00.250123Z'
+    await events.put('js', { at: TEN })
+    assert.equal(await events.count({ index: 'at', from: java }), 0)
+    await events.put('java', { at: java })
+    assert.deepEqual(idsOf(await events.list({ index: 'at', from: java })), ['java'])
+    assert.deepEqual(idsOf(await events.list({ index: 'at', where: { at: java } })), ['java'])
+    await assert.rejects(events.list({ index: 'at', to: java }), MISSPELT)
+  },
+)
+
+collectionTest("a transaction's own times decide the spelling too", async ({ db }) => {
+  const events = new Collection(db.namespace('é/'), 'events', { indexes: AT })
+  await db.transact(async (tx) => {
+    await events.in(tx).put('10', { at: TEN })
+    assert.deepEqual(idsOf(await events.in(tx).list({ index: 'at', from: '2027-03-03T12:00:00+02:00' })), ['10'])
+  })
 })
 
 collectionTest('check reports the times of a field without a type that can sort wrongly', async ({ db }) => {
