@@ -48,3 +48,27 @@ test('a renewal does not wait for the rounds of large jobs that were returned be
     )
     assert(order.indexOf('queues/renew') < 4, order.join())
   }))
+
+test('a renewal joins the next round, whatever the deadlines of the commands before it', () =>
+  TestCluster.with({ stores: 1 }, async ({ client, router }) => {
+    await new Queue(client, 'q').push('job')
+    const { jobs } = (await router.coordinate('queues/take', 'q', { ttl: 600, request: 'r' }, {})) as {
+      jobs: { receipt: string }[]
+    }
+    const order: string[] = []
+    const send = async (name: OperationName, receipt: string | undefined, timeoutMs: number): Promise<void> => {
+      await router.coordinate(name, 'q', { receipt }, { timeoutMs })
+      order.push(name)
+    }
+    const receipts: (string | undefined)[] = []
+    for (let i = 0; i < 4; i++) {
+      await new Queue(client, 'q').push('job')
+      const taken = await router.coordinate('queues/take', 'q', { ttl: 600, request: `r${i}` }, {})
+      receipts.push((taken as { jobs: { receipt: string }[] }).jobs[0]?.receipt)
+    }
+    await Promise.all([
+      ...receipts.map((receipt, i) => send('queues/give-back', receipt, 2_000 * (i + 1))),
+      send('queues/renew', jobs[0]?.receipt, 30_000),
+    ])
+    assert(order.indexOf('queues/renew') < 3, order.join())
+  }))
