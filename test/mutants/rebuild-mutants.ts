@@ -110,7 +110,7 @@ export const REBUILD_MUTANTS: readonly Mutant[] = [
     id: 'split below the revision floor',
     area: 'rebuild',
     file: 'src/store/requests/shard-requests.ts',
-    before: 'pendingRaise(replica)',
+    before: 'revisionFloorCommand(replica)',
     after: 'undefined',
     breaks: 'the children of the kept replica issue no revision again',
   },

@@ -283,10 +283,10 @@ export class Expiry implements StoreService {
 
 /** `replicas` must be sorted by start key. */
 function ownerOf(key: string, replicas: readonly Replica[]): Replica | undefined {
-  const replica = replicas[partitionPoint(replicas, key, startsBy) - 1]
+  const replica = replicas[partitionPoint(replicas, key, startsAtOrBefore) - 1]
   return replica !== undefined && rangeContains(replica.shard, key) ? replica : undefined
 }
 
-function startsBy({ shard }: Replica, key: string): boolean {
+function startsAtOrBefore({ shard }: Replica, key: string): boolean {
   return shard.start <= key
 }

@@ -8,7 +8,7 @@ import { type Call, respondWithError } from '../replica/call.ts'
 import { invalidChange, notLeader, notReady, overloaded, staleEpoch } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import { encodeShardCommand, type ShardCommand } from '../replica/shard-command.ts'
-import { pendingRaise } from '../turn/submission.ts'
+import { revisionFloorCommand } from '../turn/submission.ts'
 import { isStepDone, validateStep } from './membership-steps.ts'
 import {
   type MergeVerdict,
@@ -168,7 +168,7 @@ export class ShardRequests {
   #propose(replica: Replica, call: Call, command: ShardCommand): void {
     const { group } = replica
     // The children of a split inherit the counter, but not the floor.
-    const raise = command.kind === 'split' ? pendingRaise(replica) : undefined
+    const raise = command.kind === 'split' ? revisionFloorCommand(replica) : undefined
     const raised = raise && replica.raft.propose([raise])
     const proposed = raised?.ok === false ? raised : replica.raft.propose([encodeShardCommand(command)], 'shard')
     if (proposed.ok) {

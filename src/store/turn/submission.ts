@@ -57,7 +57,7 @@ export function proposeWrites(
     commands.push(ordersTouches ? withTouchRevision(command, call.valueReads) : command)
   }
   if (calls.length === 0) return 0
-  const raise = pendingRaise(replica)
+  const raise = revisionFloorCommand(replica)
   const proposed = replica.raft.propose(raise === undefined ? commands : [raise, ...commands])
   if (!proposed.ok) {
     contention.abandonProposals(replica)
@@ -81,7 +81,7 @@ export function proposeWrites(
 }
 
 /** Returns the command that must precede each proposal until the counter has reached the replica's floor. */
-export function pendingRaise({ revisionFloor: revision, machine, shard }: Replica): Uint8Array | undefined {
+export function revisionFloorCommand({ revisionFloor: revision, machine, shard }: Replica): Uint8Array | undefined {
   if (revision <= (machine.revision ?? 0)) return undefined
   return encodeKvCommand({ kind: 'raise-revision', rangeEpoch: shard.epoch.range, revision })
 }

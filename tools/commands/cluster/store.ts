@@ -51,7 +51,7 @@ const COLUMNS: readonly Column<StoreDocument>[] = [
     show: (store) => known(store.uptimeSeconds, shortDuration),
     align: 'right',
   },
-  { name: 'labels', value: (store) => pairs(store.labels) },
+  { name: 'labels', value: (store) => formatPairs(store.labels) },
   { name: 'lastKnownBytes', value: (store) => store.lastKnown?.bytes },
   { name: 'lastKnownAgeSeconds', value: (store) => store.lastKnown?.ageSeconds },
   {
@@ -74,7 +74,7 @@ function diskText({ availableBytes, capacityBytes, state }: NonNullable<StoreDoc
   return `${shortBytes(availableBytes)} of ${shortBytes(capacityBytes)}${state === 'ample' ? '' : `, ${state}`}`
 }
 
-function pairs(entries: Readonly<Record<string, string | number>>): string {
+function formatPairs(entries: Readonly<Record<string, string | number>>): string {
   return printable(
     Object.entries(entries)
       .map(([name, value]) => `${name}=${value}`)
@@ -247,13 +247,13 @@ function storeTable(store: StoreDocument): string {
     ['store', printable(store.id)],
     ['address', printable(store.address) || 'none (embedded)'],
     ['state', store.state],
-    ['labels', pairs(store.labels) || 'none'],
+    ['labels', formatPairs(store.labels) || 'none'],
     ['replicas', store.replicas],
     ['leaders', known(store.leaders, String)],
     ['bytes', bytesText(store)],
     ['reads per second', known(store.load.readsPerSecond, (value) => value.toFixed(1))],
     ['writes per second', known(store.load.writesPerSecond, (value) => value.toFixed(1))],
-    ['lag in entries', store.answers ? pairs(store.lag) || 'none' : '-'],
+    ['lag in entries', store.answers ? formatPairs(store.lag) || 'none' : '-'],
     ['version', printable(store.version)],
     ['uptime', known(store.uptimeSeconds, shortDuration)],
     ['disk free', known(store.disk, diskText)],

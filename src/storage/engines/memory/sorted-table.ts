@@ -65,7 +65,7 @@ export class SortedTable {
 
   /** The last leaf that starts at or below `key`; 0 when none does. */
   #leafOf(key: EngineKey): number {
-    return Math.max(0, partitionPoint(this.#leaves, key, startsBy) - 1)
+    return Math.max(0, partitionPoint(this.#leaves, key, startsAtOrBefore) - 1)
   }
 }
 
@@ -87,6 +87,6 @@ function isBelow(entry: EngineEntry, key: EngineKey): boolean {
   return entry[0] < key
 }
 
-function startsBy(leaf: Leaf, key: EngineKey): boolean {
+function startsAtOrBefore(leaf: Leaf, key: EngineKey): boolean {
   return (leaf[0]?.[0] as EngineKey) <= key
 }
