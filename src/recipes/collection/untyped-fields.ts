@@ -177,7 +177,7 @@ export class Probe {
     const id = JSON.stringify(range)
     const keys = this.#reads.get(id) ?? Array.fromAsync(this.#source.scan(range), ({ key }) => utf8DecodeLossy(key))
     this.#reads.set(id, keys)
-    return [...(await keys), ...this.#uncommitted(range.prefix)].map((key) => partAt(key, this.#base, position))
+    return [...(await keys), ...this.#uncommitted(this.#base + fields)].map((key) => partAt(key, this.#base, position))
   }
 }
 
