@@ -20,7 +20,6 @@ import {
   boundsOf,
   comesFirst,
   idRange,
-  indexRange,
   prefixOfTerms,
   type Query,
   type Range,
@@ -33,7 +32,7 @@ import { parseRecord } from './record-json.ts'
 import { type Decode, isUnreadable } from './records.ts'
 import { type EntryPage, type EntryRange, fetchEntries, rangeOfEntry, type Source } from './sources.ts'
 import type { Page, StoredRecord } from './types.ts'
-import { asDate, isUntypedTime, Probe } from './untyped-fields.ts'
+import { isUntypedTime, Probe, rangeOfTerms } from './untyped-fields.ts'
 
 const LIMIT_DEFAULT = 100
 const ROUND_ENTRIES_MAX = LIMITS.lookupEntriesMax
@@ -182,18 +181,18 @@ async function readPage(reader: Reader<unknown>, query: Query): Promise<Matches>
   }
   const prepare = (declaration: Declaration) => {
     const terms = termsOf(declaration, query)
-    // A cursor belongs to the converted values.
-    const isFinal = !terms.some((term) => asDate(declaration, term))
+    // The position of a cursor lies within the converted bounds.
+    const isFinal = !terms.some(isUntypedTime)
     return {
       terms,
-      range: indexRange(catalog, declaration, isFinal ? query : { ...query, cursor: null }, terms),
+      range: rangeOfTerms(catalog, declaration, isFinal ? query : { ...query, cursor: null }, terms),
       isFinal,
     }
   }
   const page = await withIndex(reader, query.index, prepare, async (index, prepared) => {
     let { range } = prepared
     const read = (terms: readonly Term[]): ReturnType<typeof readMatches> => {
-      if (!prepared.isFinal) range = indexRange(catalog, index, query, terms)
+      if (!prepared.isFinal) range = rangeOfTerms(catalog, index, query, terms)
       return readMatches(reader, index, range, wanted)
     }
     const matches = await readChecked(reader, index, prepared.terms, () => true, read)

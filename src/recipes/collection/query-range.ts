@@ -51,13 +51,16 @@ export interface Range {
   readonly identity: string
 }
 
+type Keys = readonly [fixed: string, from: string | undefined, to: string | undefined]
+
 export function idRange(catalog: Catalog, query: Query): Range {
   const { where, from = '\0', to } = query
   if (where !== undefined) throw invalidArgument('where requires an index; without one, from and to bound the ids')
   if (typeof from !== 'string' || (to !== undefined && typeof to !== 'string'))
     throw invalidArgument('without an index, from and to are ids, and must be strings')
   const start = startOf(query)
-  return toRange(catalog, query, [], start ?? '', start ? undefined : from || '\0', to)
+  const keys = [start ?? '', start ? undefined : from || '\0', to] as const
+  return toRange(catalog, query, [], keys, keys)
 }
 
 export function termsOf(index: Declaration, query: Query): Term[] {
@@ -83,19 +86,21 @@ export function prefixOfTerms(terms: readonly Term[], count = terms.length): str
   )
 }
 
-export function indexRange(catalog: Catalog, index: Declaration, query: Query, terms: readonly Term[]): Range {
-  const named = (name: Term['name']): Term | undefined => terms.find((each) => each.name === name)
-  const fixed = prefixOfTerms(terms) + (named('startsWith')?.part.slice(0, -1) ?? '')
-  const [from, to] = [named('from'), named('to')]
-  return toRange(
-    catalog,
-    query,
-    [index.name, ...index.fields],
-    fixed,
-    from?.part,
-    to?.part,
-    (from ?? to)?.isTyped === false,
-  )
+/** `named` are the terms by which cursors identify the query. */
+export function indexRange(
+  catalog: Catalog,
+  index: Declaration,
+  query: Query,
+  terms: readonly Term[],
+  named: readonly Term[],
+): Range {
+  const keysOf = (list: readonly Term[]): Keys => {
+    const part = (name: Term['name']): string | undefined => list.find((each) => each.name === name)?.part
+    return [prefixOfTerms(list) + (part('startsWith')?.slice(0, -1) ?? ''), part('from'), part('to')]
+  }
+  const [fixed, ...bounds] = keysOf(terms)
+  const [from, to] = bounds.map((bound) => (bound && terms.at(-1)?.isTyped === false ? startOfTime(bound) : bound))
+  return toRange(catalog, query, [index.name, ...index.fields], [fixed, from, to], keysOf(named))
 }
 
 function startOf({ startsWith, from, to }: Query): string | undefined {
@@ -110,15 +115,12 @@ function toRange(
   { scope, layout }: Catalog,
   { reverse = false, cursor }: Query,
   order: readonly string[],
-  fixed: string,
-  from: string | undefined,
-  to: string | undefined,
-  isUntyped = false,
+  [fixed, from, to]: Keys,
+  named: Keys,
 ): Range {
   if (typeof reverse !== 'boolean') throw invalidArgument('reverse must be true or false')
-  const identity = JSON.stringify([bytesToLatin1(scope.namespace), layout.name, order, fixed, from, to, reverse])
-  const [start, end] = [from, to].map((bound) => (isUntyped && bound ? startOfTime(bound) : bound))
-  const range = { fixed, from: start, to: end, reverse, identity }
+  const identity = JSON.stringify([bytesToLatin1(scope.namespace), layout.name, order, ...named, reverse])
+  const range = { fixed, from, to, reverse, identity }
   return { ...range, after: cursor === undefined || cursor === null ? undefined : positionOf(cursor, range) }
 }
 

@@ -5,7 +5,8 @@
  * A value's neighbours are the entries directly before and after it, among those that `where` selects. Values of one type
  * are adjacent, and so are times, so the neighbours show whether there are any.
  *
- * 1. ISO text is converted to the JSON of a `Date` if that is the spelling of its neighbours. No other spelling is converted.
+ * 1. ISO text is converted to the JSON of a `Date` if that is the spelling of its neighbours, or without any, of the index's
+ *    first entry. No other spelling is converted.
  * 2. The query runs.
  * 3. Each value needs a witness: an entry of its type, and for a time, one that is a time. The matches usually have one.
  *    Otherwise the index's first entry or a neighbour must be one, or for any but the first field, one of the first 1,000.
@@ -21,7 +22,16 @@ import { LISTED_MAX } from './backfill.ts'
 import type { Catalog, Declaration } from './definition.ts'
 import { instantOf, typeOfWrapper } from './field-types.ts'
 import { encodeTyped, type Index, type Layout, typeOfField, typeOfPart } from './layout.ts'
-import { ENCODED_TIME, encodeDate, prefixOfTerms, startOfTime, type Term } from './query-range.ts'
+import {
+  ENCODED_TIME,
+  encodeDate,
+  indexRange,
+  prefixOfTerms,
+  type Query,
+  type Range,
+  startOfTime,
+  type Term,
+} from './query-range.ts'
 import { own } from './record-json.ts'
 import { type EntryRange, type Source, sourceOf } from './sources.ts'
 import type { FieldType, InvalidRecord } from './types.ts'
@@ -47,8 +57,19 @@ export function isUntypedTime({ name, part, isTyped }: Term): boolean {
   return !isTyped && name !== 'startsWith' && spellingOf(part) !== undefined
 }
 
+/** The keys that the terms select. A cursor names them as dates, so that it stays valid whether or not they are converted. */
+export function rangeOfTerms(catalog: Catalog, index: Declaration, query: Query, terms: readonly Term[]): Range {
+  return indexRange(
+    catalog,
+    index,
+    query,
+    terms,
+    terms.map((term) => asDate(index, term) ?? term),
+  )
+}
+
 /** The term as the JSON of a `Date`, if it is ISO text in another spelling. */
-export function asDate(index: Declaration, term: Term): Term | undefined {
+function asDate(index: Declaration, term: Term): Term | undefined {
   const instant = typeof term.value === 'string' && isUntypedTime(term) ? instantOf(term.value) : undefined
   if (instant === undefined) return undefined
   const { seconds, nanoseconds } = instant
@@ -84,10 +105,16 @@ export class Probe {
     for (const [i, term] of given.entries()) {
       const date = asDate(this.#index, term)
       if (date === undefined) continue
-      const times = hasRangeOfText(date) ? undefined : this.#timesIn(term, await this.#neighbours(terms, term))
-      if (times === undefined || (times.length > 0 && times.every(isDateJson))) terms[i] = date
+      if (hasRangeOfText(date) || this.#holdsDates(term, await this.#parts(terms, term))) terms[i] = date
     }
     return terms
+  }
+
+  /** The default decides only if no other time is found. */
+  #holdsDates(term: Term, parts: readonly string[]): boolean {
+    const others = this.#timesIn(term, parts)
+    const times = others.length > 0 ? others : parts.flatMap((part) => spellingOf(part) ?? [])
+    return times.length > 0 && times.every(isDateJson)
   }
 
   /** Returns the error for the first of `checked` that cannot be compared with the entries. */
@@ -160,6 +187,8 @@ export class Probe {
     if (parts.length === 0) return parts
     if (!isTime && lacksType()) parts.push(...(await this.#neighbours(terms, term)))
     if (term.position > 0 && lacksType()) parts.push(...(await this.#read(term, '', { limit: SAMPLE_ENTRIES })))
+    if (parts.every((part) => part === this.#defaultOf(term)))
+      parts.push(...(await this.#read(term, '', { reverse: true })))
     return parts
   }
 

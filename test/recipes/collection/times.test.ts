@@ -171,6 +171,29 @@ collectionTest(
   },
 )
 
+collectionTest('ISO text is valid where no entry is selected, and its cursor outlives the entries', async ({ db }) => {
+  const events = new Collection(db, 'events', { indexes: { at: { fields: ['by', 'at'], unique: true } } })
+  const to = '2027-04-01T00:00:00+02:00'
+  await events.putMany(
+    hours((hour) => new Date(`2027-03-03T${hour}:00Z`)).map(([id, value]) => [id, { ...value, by: 'ada' }] as const),
+  )
+  assert.equal(await events.count({ index: 'at', where: { by: 'bob' }, to }), 0)
+  assert.equal(await events.find('at', { by: 'bob', at: '2027-03-03T10:00:00Z' }), undefined)
+  const query = { index: 'at', where: { by: 'ada' }, to, limit: 1 } as const
+  const { cursor } = await events.list(query)
+  await events.clear()
+  assert.deepEqual(await events.list({ ...query, cursor }), { items: [] })
+})
+
+collectionTest('a default that is the JSON of a Date is compared as one, and hides no other type', async ({ db }) => {
+  const events = new Collection(db, 'events', { indexes: { at: { fields: ['at'], defaults: { at: TEN.toJSON() } } } })
+  await events.put('1', {})
+  assert.equal(await events.count({ index: 'at', to: '2027-03-03T11:00:00+02:00' }), 0)
+  assert.equal(await events.count({ index: 'at', where: { at: '2027-03-03T10:00:00Z' } }), 1)
+  await events.put('2', { at: new Date(+TEN + 1) })
+  await assert.rejects(events.count({ index: 'at', to: +TEN + 2 }), { ...INVALID, message: /holds strings/ })
+})
+
 collectionTest("a transaction's own times decide the spelling too", async ({ db }) => {
   const events = new Collection(db.namespace('é/'), 'events', { indexes: AT })
   await db.transact(async (tx) => {
