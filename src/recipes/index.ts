@@ -1,14 +1,19 @@
 /** The entry point `flotilla/recipes`: collections, queues and coordination primitives. */
 export { type CampaignOptions, campaign, leaderOf } from './campaign.ts'
-export { Collection } from './collection/collection.ts'
+export { Collection, type Partition } from './collection/collection.ts'
 export type {
   CheckResult,
   CollectionOptions,
   CollectionReader,
   CollectionTx,
   CountQuery,
+  CreateManyResult,
+  DeleteQuery,
   Duplicate,
   FieldType,
+  Group,
+  GroupPage,
+  GroupsQuery,
   IndexDefinition,
   IndexDefinitions,
   InvalidRecord,
@@ -17,6 +22,10 @@ export type {
   MultiEntryIndexDefinition,
   OnInvalid,
   Page,
+  PartitionedReader,
+  PartitionedTx,
+  PartitionValue,
+  Period,
   Progress,
   RecordEvent,
   RecordTtl,
@@ -24,6 +33,10 @@ export type {
   RecordWriteOptions,
   ScanQuery,
   StoredRecord,
+  Sums,
+  TotalDefinition,
+  TotalDefinitions,
+  TotalQuery,
 } from './collection/types.ts'
 export { Counter } from './counter.ts'
 export { PermanentError } from './queue/failure.ts'

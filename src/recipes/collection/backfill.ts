@@ -11,15 +11,17 @@
  * entry. It is written with each batch by compare-and-set. A builder that loses it waits while the winner advances.
  */
 import { LIMITS } from '../../base/index.ts'
-import type { BatchOperation, EntryOf, RequestOptions } from '../../client/index.ts'
+import { type BatchOperation, type EntryOf, invalidArgument, type RequestOptions } from '../../client/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
 import { type Batch, meanBytes, readRecords, retrying, type StepResult, walk } from './batches.ts'
+import { fieldIndexesOf } from './declarations.ts'
 import { type Catalog, currentOf, type Version } from './definition.ts'
-import { entryTtl, type Index } from './layout.ts'
+import { amountsOf, hasTtl, parseProgress } from './groups.ts'
+import { entryTtl, type Index, type Layout, titleOf } from './layout.ts'
 import { parseRecord, parseText, recordText } from './record-json.ts'
 import type { Judge } from './records.ts'
 import type { Duplicate, InvalidRecord, Progress } from './types.ts'
-import { type Read, readKeys } from './writes.ts'
+import { type Read, readKeys, wrongPartition } from './writes.ts'
 
 /** The length of each list of findings, and of the ids of one duplicate. */
 export const LISTED_MAX = 100
@@ -51,6 +53,8 @@ interface Comparison {
 export class RecordPass {
   missing = 0
   readonly invalid: InvalidRecord[] = []
+  /** Whether it reports the records that belong in another partition. */
+  checksPartition = false
   /** Receives each entry that a record should have, possibly more than once. */
   onEntry: ((index: Index, key: string, id: string) => void) | undefined
   readonly #catalog: Catalog
@@ -184,7 +188,7 @@ export class RecordPass {
     }
     const stored = version.definition.indexes
     const indexes = this.#indexes.filter((index) => currentOf(version.definition, index) !== undefined)
-    const judged = indexes.filter((index) => this.#catalog.isBinding(index))
+    const judged = indexes.filter((index) => this.#catalog.isBinding(index)).flatMap(fieldIndexesOf)
     const all: Wanted[] = []
     for (const { key: recordKey, value, revision, expiresIn } of items) {
       const id = layout.idOf(recordKey)
@@ -204,9 +208,16 @@ export class RecordPass {
       const entries = layout.entriesOf(stored, id, record, text)
       for (const index of indexes) {
         const keys = entries[stored.findIndex(({ name }) => name === index.name)] ?? []
-        if (!Array.isArray(keys)) result.invalid.push({ index: index.name, id, message: keys.message })
-        else for (const key of keys) all.push({ index, key, id, value, revision, expiresIn })
+        const found = !index.total
+          ? keys
+          : expiresIn === undefined
+            ? amountsOf(layout, index, record, text)
+            : hasTtl(index)
+        if (!Array.isArray(found)) result.invalid.push({ index: index.name, id, message: found.message })
+        else if (Array.isArray(keys)) for (const key of keys) all.push({ index, key, id, value, revision, expiresIn })
       }
+      const misplaced = this.checksPartition ? wrongPartition(this.#catalog, record) : undefined
+      if (misplaced !== undefined) result.invalid.push({ id, message: misplaced.message })
       if (this.#judge !== undefined) result.invalid.push(...(await this.#judge(id, value, judged)))
     }
     for (const { index, key, id } of all) this.onEntry?.(index, key, id)
@@ -279,7 +290,7 @@ interface Holder extends Read {
 }
 
 interface Checkpoint {
-  readonly after: string | undefined
+  readonly after?: string
   readonly done: number
   readonly revision: number
 }
@@ -304,15 +315,10 @@ export async function buildIndex(
   const key = layout.progressOf(index)
   const read = async (request: () => RequestOptions): Promise<Checkpoint> => {
     const entry = await catalog.client.getEntry(key, request())
-    const { after, done } = (parseRecord(entry?.value) ?? {}) as Record<string, unknown>
-    const isValid = typeof after === 'string' && typeof done === 'number'
-    return { ...(isValid ? { after, done } : { after: undefined, done: 0 }), revision: entry?.revision ?? 0 }
+    return { ...parseProgress(entry?.value), revision: entry?.revision ?? 0 }
   }
-  // A record that the schema rejects is indexed as it is stored.
-  const judgeIndex: Judge | undefined =
-    judge && (async (...record) => (await judge(...record)).filter((each) => each.index !== undefined))
   for (let start = await retrying(catalog, options, read); ;) {
-    const pass = new RecordPass(catalog, true, [index], judgeIndex)
+    const pass = new RecordPass(catalog, true, [index], judge)
     let { after, done } = start
     let isBuilding = true
     const step = async (batch: Batch): Promise<StepResult> => {
@@ -335,7 +341,7 @@ export async function buildIndex(
       options,
     )
     if (!isBuilding) return {}
-    if (!pass.isComplete(index)) return { error: indexFailed(layout.name, index, 'was not built', pass) }
+    if (!pass.isComplete(index)) return { error: indexFailed(layout, index, 'was not built', pass) }
     if (isAtEnd) {
       await retrying(catalog, options, (request) => catalog.markReady(index, since, request))
       return { hasJudgedAll: start.after === undefined }
@@ -350,22 +356,32 @@ export async function buildIndex(
 }
 
 export function indexFailed(
-  collection: string,
-  { name }: Index,
+  { title, details }: Layout,
+  index: Index,
   verdict: string,
   { duplicates, invalid }: Pick<RecordPass, 'duplicates' | 'invalid'>,
 ): FlotillaError {
+  const { name } = index
   const isDuplicate = duplicates.length > 0
   const ids = isDuplicate ? duplicates.flatMap((each) => each.ids) : invalid.map(({ id }) => id)
   const shown = JSON.stringify(ids.slice(0, IDS_SHOWN_MAX)) + (ids.length > IDS_SHOWN_MAX ? ' and more' : '')
-  const problem = isDuplicate ? 'have duplicate values' : `cannot be indexed, the first because ${invalid[0]?.message}`
+  const problem = isDuplicate
+    ? 'have duplicate values'
+    : `cannot be ${index.total ? 'counted' : 'indexed'}, the first because ${invalid[0]?.message}`
   return new FlotillaError({
     code: 'PRECONDITION_FAILED',
     reason: isDuplicate ? 'unique-violation' : 'invalid-record',
-    message: `the index ${name} of the collection ${collection} ${verdict}: the records ${shown} ${problem}`,
+    message: `${titleOf(index)} of ${title} ${verdict}: the records ${shown} ${problem}`,
     hint: `correct them with migrate(), update or del and call build() again, or call dropIndex('${name}')`,
     outcome: 'none',
     retryable: false,
-    details: { collection, index: name, ids, duplicates, invalid },
+    details: { ...details, index: name, ids, duplicates, invalid },
   })
+}
+
+export function wasDropped(index: Index): FlotillaError {
+  return invalidArgument(
+    `${titleOf(index)} was dropped while it was being built`,
+    'dropIndex does that, and so does a write that it cannot index from code that does not declare it; build() again names that record',
+  )
 }

@@ -3,13 +3,14 @@ import { LIMITS, present } from '../../base/index.ts'
 import type { Bytes, EntryOf, RequestOptions } from '../../client/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
 import type { Catalog, Definition, Stored, Version } from './definition.ts'
+import type { MaintenanceOptions, Progress } from './types.ts'
 
 /** The default time for one batch, including its retries. */
 const STEP_MS = 30_000
 const BATCH_KEYS_MAX = LIMITS.scanPageItemsMax
 /** Batches grow beyond this only while they are quick, because a schema can take long over each record. */
 const SLOW_KEYS_MAX = BATCH_KEYS_MAX / 2
-const BATCH_BYTES_MAX = 4 * 1024 * 1024
+export const BATCH_BYTES_MAX = 4 * 1024 * 1024
 const RETRY_PAUSE_MS = 200
 
 export interface Batch {
@@ -90,7 +91,7 @@ export function isTooLarge(error: unknown): boolean {
 }
 
 function keptChanging({ layout }: Catalog): FlotillaError {
-  const message = `a record of the collection ${layout.name} changed during every attempt to process it`
+  const message = `a record of ${layout.title} changed during every attempt to process it`
   const hint = 'pause its writers, or increase the timeout'
   return new FlotillaError({ code: 'TRANSACTION_CONFLICT', message, hint, outcome: 'none', retryable: true })
 }
@@ -150,4 +151,16 @@ export async function* readRecords(
 
 export function meanBytes(records: readonly (Stored | undefined)[]): number {
   return records.reduce((sum, record) => sum + (record?.value.length ?? 0), 0) / Math.max(1, records.length)
+}
+
+/** Counts the keys under the prefix, if there is a listener. */
+export async function reporter(
+  catalog: Catalog,
+  prefix: string,
+  onProgress: MaintenanceOptions['onProgress'],
+  options: RequestOptions,
+): Promise<(progress: Omit<Progress, 'total'>) => void> {
+  if (onProgress === undefined) return () => {}
+  const total = await retrying(catalog, options, (request) => catalog.client.count({ ...request(), prefix }))
+  return (progress) => onProgress({ ...progress, total: Math.max(total, progress.done) })
 }

@@ -1,34 +1,42 @@
 /**
  * Writes many records in order, each atomically. A run of writes commits as one predicted transaction. After a conflict the
  * run is halved, down to an ordinary write, which takes its turn among other writers and explains a rejection.
+ * In a partitioned collection, each partition has its own runs, and several proceed at a time.
  */
 import { errorMessage, LIMITS, present } from '../../base/index.ts'
 import { invalidArgument, type RequestOptions, throwIfAborted } from '../../client/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
-import { type Batch, isTooLarge, retrying, walk } from './batches.ts'
+import { type Batch, isTooLarge, reporter, retrying, walk } from './batches.ts'
 import type { Catalog, Stored } from './definition.ts'
-import { reporter } from './maintenance.ts'
+import { type Copy, inLanes, Master } from './partitions.ts'
 import { own } from './record-json.ts'
 import type { MaintenanceOptions, RecordTtl } from './types.ts'
 import { tryPredicted, type Write, type Written, writeAlone } from './writes.ts'
 
 const RUN_RECORDS_MAX = LIMITS.batchOpsMax - 1
+/** Enough for many partitions to fill their transactions. */
+const PARTITIONED_RECORDS_MAX = 10_000
 /** Ends a run early, so that large records need bounded memory. */
 const RUN_CHARS_MAX = LIMITS.batchBytesMax
 const SHOWN_CHARS_MAX = 100
 
-class BulkWriter {
-  /** The number of records that were written. */
+export class BulkWriter {
+  /** The number of records that were written or deleted. */
   written = 0
+  /** The number of writes of the last call that have completed. */
+  done = 0
   /** Whether the last run replaced a record. */
   hasReplaced = false
   readonly #catalog: Catalog
   readonly #options: RequestOptions
+  readonly #countsExactly: boolean
   #sizeMax: number = RUN_RECORDS_MAX
 
-  constructor(catalog: Catalog, options: RequestOptions) {
+  /** With `countsExactly`, a run has an idempotency key, so that a retry after a lost reply learns of its effect. */
+  constructor(catalog: Catalog, options: RequestOptions, countsExactly = false) {
     this.#catalog = catalog
     this.#options = options
+    this.#countsExactly = countsExactly
   }
 
   /** `guesses` predicts the stored versions of the first records, and saves reading them. */
@@ -36,31 +44,30 @@ class BulkWriter {
     const catalog = this.#catalog
     let olds = guesses
     let size = this.#sizeMax
+    let hasConflicted = false
     const attempt = async (run: readonly Write[], request: () => RequestOptions): Promise<Written[] | undefined> => {
       const first = present(run[0], 'a write')
-      if (run.length > 1) {
+      if (run.length > 1 || (this.#countsExactly && !hasConflicted)) {
         const version = await catalog.forWrites(request)
         if (olds.length < 2)
           olds = await catalog.readRecords(
             run.map(({ id }) => id),
             request(),
           )
-        const results = await tryPredicted(catalog, version, run.slice(0, olds.length), olds, request)
+        const key = this.#countsExactly ? catalog.randomName() + catalog.randomName() : undefined
+        const results = await tryPredicted(catalog, version, run.slice(0, olds.length), olds, request, key)
+        hasConflicted = results === undefined
         if (results === undefined) catalog.forget(version)
         if (results?.length !== 0) return results
       }
-      return [
-        await writeAlone(catalog, first, request()).catch((error) =>
-          Promise.reject(stoppedAt(catalog, first.id, error)),
-        ),
-      ]
+      return [await writeAlone(catalog, first, request())]
     }
     this.hasReplaced = false
-    for (let done = 0; done < writes.length;) {
-      const run = writes.slice(done, done + size)
+    for (this.done = 0; this.done < writes.length;) {
+      const run = writes.slice(this.done, this.done + size)
       const isGuess = olds.length > 0
       const results = await retrying(catalog, this.#options, (request) => attempt(run, request)).catch((error) => {
-        if (!isTooLarge(error) || run.length === 1) throw error
+        if (!isTooLarge(error) || run.length === 1) throw stoppedAt(catalog, present(run[0], 'a write').id, error)
         this.#sizeMax = Math.ceil(run.length / 2)
         return undefined
       })
@@ -69,57 +76,107 @@ class BulkWriter {
         results !== undefined ? 2 * results.length : isGuess ? size : Math.ceil(run.length / 2),
       )
       olds = results === undefined ? [] : olds.slice(results.length)
-      for (const { existed, text } of results ?? []) {
-        done++
-        if (text !== undefined) this.written++
+      for (const { existed, isApplied } of results ?? []) {
+        this.done++
+        if (isApplied) this.written++
         this.hasReplaced ||= existed
       }
     }
   }
 }
 
-/** `encode` returns the write of a value and about its length, or throws. */
-export async function putMany<Input>(
+type Records<Input> = Iterable<readonly [string, Input]> | AsyncIterable<readonly [string, Input]>
+
+/** Returns the numbers of records that were given and written. `encode` returns the write of a value and about its length, or throws. */
+export async function writeMany<Input>(
   catalog: Catalog,
-  records: Iterable<readonly [string, Input]> | AsyncIterable<readonly [string, Input]>,
+  call: 'putMany' | 'createMany',
+  records: Records<Input>,
   encode: (value: Input) => { readonly next: Write['next']; readonly chars: number },
   { onProgress, ttl, ...options }: MaintenanceOptions & RecordTtl,
-): Promise<number> {
+): Promise<{ readonly done: number; readonly written: number }> {
   if (typeof records !== 'object' || !(Symbol.iterator in Object(records) || Symbol.asyncIterator in Object(records)))
-    throw invalidArgument('the first argument of putMany must be an iterable of [id, value]', 'see Object.entries')
-  const writer = new BulkWriter(catalog, options)
+    throw invalidArgument(`the first argument of ${call} must be an iterable of [id, value]`, 'see Object.entries')
+  const writer = catalog instanceof Master ? new PartitionWriter(catalog, options) : new BulkWriter(catalog, options)
+  const recordsMax = catalog instanceof Master ? PARTITIONED_RECORDS_MAX : RUN_RECORDS_MAX
+  const mode = call === 'putMany' ? ({ kind: 'put' } as const) : ({ kind: 'create', skips: () => true } as const)
   const known = Number(own(records, 'length') ?? (records as { size?: number }).size ?? 0)
   let run: Write[] = []
   let runChars = 0
+  let done = 0
   const flush = async (): Promise<void> => {
     const writes = run
     run = []
     runChars = 0
     if (writes.length === 0) return
     await writer.write(writes, writer.hasReplaced ? [] : writes.map(() => undefined))
-    onProgress?.({ phase: 'records', done: writer.written, total: Math.max(known, writer.written) })
+    done += writes.length
+    onProgress?.({ phase: 'records', done, total: Math.max(known, done) })
   }
   try {
     for await (const record of records) {
       throwIfAborted(options.signal)
       if (!Array.isArray(record) || record.length !== 2)
-        throw invalidArgument('a record of putMany must be [id, value]')
+        throw invalidArgument(`a record of ${call} must be [id, value]`)
       const [id, value] = record
       try {
         catalog.layout.record(id)
         const { next, chars } = encode(value)
-        run.push({ kind: 'put', id, next, ttl, keepsTtl: false })
+        run.push({ ...mode, id, next, ttl, keepsTtl: false })
         runChars += chars
       } catch (error) {
         throw stoppedAt(catalog, String(id), error)
       }
-      if (run.length === RUN_RECORDS_MAX || runChars >= RUN_CHARS_MAX) await flush()
+      if (run.length === recordsMax || runChars >= RUN_CHARS_MAX) await flush()
     }
   } finally {
     // The records before a bad one are written.
     await flush()
   }
-  return writer.written
+  return { done, written: writer.written }
+}
+
+/** As `BulkWriter`, for the records of any partitions. After an error, it still writes all records before the one it names. */
+class PartitionWriter {
+  written = 0
+  hasReplaced = false
+  readonly #master: Master
+  readonly #options: RequestOptions
+
+  constructor(master: Master, options: RequestOptions) {
+    this.#master = master
+    this.#options = options
+  }
+
+  async write(writes: readonly Write[], guesses: readonly undefined[]): Promise<void> {
+    const parts = new Map<string, { readonly copy: Copy; readonly positions: number[] }>()
+    let failure: { readonly position: number; readonly error: unknown } | undefined
+    for (const [position, write] of writes.entries())
+      try {
+        const copy = await this.#master.partitionOf(write)
+        const part = parts.get(copy.name) ?? { copy, positions: [] }
+        parts.set(copy.name, part)
+        part.positions.push(position)
+      } catch (error) {
+        failure = { position, error: stoppedAt(this.#master, write.id, error) }
+        break
+      }
+    this.hasReplaced = false
+    await inLanes(parts.values(), async ({ copy, positions }) => {
+      const wanted = positions.filter((position) => position < (failure?.position ?? writes.length))
+      const writer = new BulkWriter(copy, this.#options)
+      const run = wanted.map((position) => present(writes[position], 'a write'))
+      try {
+        await writer.write(run, guesses.slice(0, run.length))
+      } catch (error) {
+        const position = present(wanted[writer.done], 'a position')
+        if (position < (failure?.position ?? writes.length)) failure = { position, error }
+      }
+      this.written += writer.written
+      this.hasReplaced ||= writer.hasReplaced
+    })
+    if (failure !== undefined) throw failure.error
+  }
 }
 
 export async function migrate(
@@ -156,6 +213,6 @@ function stoppedAt({ layout }: Catalog, id: string, cause: unknown): unknown {
   const error = cause instanceof FlotillaError ? cause : invalidArgument(errorMessage(cause))
   const message = `stopped at the record ${JSON.stringify(id.slice(0, SHOWN_CHARS_MAX))}: ${error.message}`
   const ids = [...new Set([id, ...((own(error.details, 'ids') ?? []) as string[])])]
-  const details = { ...(error.details as object), collection: layout.name, ids }
+  const details = { ...(error.details as object), ...layout.details, ids }
   return new FlotillaError({ ...error, message, details }, { cause: error === cause ? error.cause : cause })
 }

@@ -19,66 +19,90 @@
  * - The entry of a unique value has one key, so concurrent claims conflict. It is taken over only in a transaction that
  *   has read the record that it names, and a write deletes it only if it names that write's record.
  *
+ * Totals (`totals.ts`) and partitions (`partitions.ts`) add their own invariants.
+ *
  * Raw writes, imports and partial restores can break the first invariant. `check` detects that, and `rebuild` repairs it.
  * Maintaining indexes in the stores was rejected: it would need a new cluster format, and the same two-phase commits.
  */
-import { bytesToLatin1, utf8Encode } from '../../base/index.ts'
 import {
   type Client,
   invalidArgument,
-  keyText,
-  mapIterator,
   type ReadOptions,
   type RequestOptions,
   rejectUnknownFields,
   type Snapshot,
   type SnapshotView,
-  snapshotScopeOf,
   type Tx,
   type TxView,
   toCallOptions,
-  toList,
-  txScopeOf,
-  type WatchEvent,
 } from '../../client/index.ts'
 import { REQUEST_OPTIONS, rejectArguments } from '../coordination.ts'
-import { migrate, putMany } from './bulk.ts'
-import { Catalog } from './definition.ts'
-import { build, check, clear, dropIndex } from './maintenance.ts'
-import { count, find, list, QUERY_FIELDS, type Reader, scan, skipsInvalid } from './queries.ts'
+import { migrate, writeMany } from './bulk.ts'
+import { Calls, type Run } from './calls.ts'
+import { toDeclared } from './declarations.ts'
+import type { Catalog } from './definition.ts'
+import { checkSelection, clear, DEL_WHERE_FIELDS, delWhere } from './deletes.ts'
+import { build, check, dropIndex } from './maintenance.ts'
+import { Copy, Master, newCatalog, sumOverParts } from './partitions.ts'
+import { find, list, QUERY_FIELDS } from './queries.ts'
 import type { Query } from './query-range.ts'
-import { isUnreadable, Records } from './records.ts'
-import { type Source, snapshotSource, sourceOf } from './sources.ts'
+import { Records } from './records.ts'
+import { type Source, sourceOf } from './sources.ts'
+import { groups, TOTAL_QUERY_FIELDS, total } from './total-queries.ts'
 import type {
   AnyIndexes,
+  AnyTotals,
   CheckResult,
   CollectionOptions,
   CollectionReader,
   CollectionTx,
   CountQuery,
+  CreateManyResult,
+  DeleteQuery,
+  GroupPage,
+  GroupsQuery,
   IndexDefinitions,
+  InPartition,
   ListQuery,
   MaintenanceOptions,
   Page,
+  PartitionedReader,
+  PartitionedTx,
+  PartitionValue,
   RecordEvent,
   RecordTtl,
   RecordWatchOptions,
   RecordWriteOptions,
   ScanQuery,
   StoredRecord,
+  Sums,
+  TotalDefinitions,
+  TotalQuery,
   UniqueFields,
   UniqueIndexName,
+  Unpartitioned,
 } from './types.ts'
-import { enqueue, type TxSource, toTxSource, type Write, type Written, writeAlone, writeIn } from './writes.ts'
+import { watch } from './watch.ts'
+import { writeAlone } from './writes.ts'
 
 const WRITE_OPTIONS = ['ttl', 'ifHolding', ...REQUEST_OPTIONS]
+const READ_FIELDS = { ...QUERY_FIELDS, ...TOTAL_QUERY_FIELDS, partitions: [] }
 
-/** Validates the options of a write, and runs it alone or in a transaction. */
-type Run = (options: RecordTtl, write: Omit<Write, 'ttl' | 'keepsTtl'>) => Promise<Written>
+type NewRecords<Input> =
+  Iterable<readonly [id: string, value: Input]> | AsyncIterable<readonly [id: string, value: Input]>
+
+/** One partition of a collection. `build` and `dropIndex` of the whole collection change its indexes and totals. */
+export type Partition<
+  Value = unknown,
+  Indexes extends AnyIndexes = IndexDefinitions<Value>,
+  Input = Value,
+  Totals extends AnyTotals = TotalDefinitions<Input>,
+> = Omit<Collection<Value, Indexes, Input, Totals, undefined>, 'partition' | 'partitions' | 'build' | 'dropIndex'>
 
 /**
- * JSON records with maintained, optionally unique indexes. The collection owns the keys under `<name>/id/` and
- * `<name>/_ix/`.
+ * JSON records with maintained indexes and totals. The collection owns the keys under `<name>/id/` and `<name>/_ix/`, and
+ * with `partitionBy`, those under `<name>/p/`. Its reads by id, `find`, `list`, `groups`, `update` and `del` then require a
+ * `partition`.
  * @example
  * const orders = new Collection(db, 'orders', {
  *   schema: Order,
@@ -88,72 +112,160 @@ type Run = (options: RecordTtl, write: Omit<Write, 'ttl' | 'keepsTtl'>) => Promi
  * await orders.create(id, order)
  * const { items, cursor } = await orders.list({ index: 'customer', where: { customerId }, reverse: true, limit: 20 })
  */
-export class Collection<Value = unknown, const Indexes extends AnyIndexes = IndexDefinitions<Value>, Input = Value> {
+export class Collection<
+  Value = unknown,
+  const Indexes extends AnyIndexes = IndexDefinitions<Value>,
+  Input = Value,
+  const Totals extends AnyTotals = TotalDefinitions<Input>,
+  const PartitionBy extends string | undefined = string | undefined,
+> {
+  readonly #calls: Calls<Value, Input>
   readonly #catalog: Catalog
   readonly #records: Records<Value, Input>
 
   /** Sends no request. `client` is a client or a namespace, and `name` must not contain a slash. */
-  constructor(client: Client, name: string, options: CollectionOptions<Value, Indexes, Input> = {}) {
-    rejectUnknownFields(options, 'a collection', ['schema', 'indexes'])
-    const { schema, indexes = {} } = options
-    this.#catalog = new Catalog(client, name, indexes)
-    this.#records = new Records(this.#catalog.layout, schema)
+  constructor(
+    client: Client,
+    name: string,
+    options: CollectionOptions<Value, Indexes, Input, Totals, PartitionBy> = {},
+  ) {
+    if (options instanceof Calls) this.#calls = options
+    else {
+      rejectUnknownFields(options, 'a collection', ['schema', 'indexes', 'totals', 'partitionBy'])
+      const catalog = newCatalog(client, name, toDeclared(options))
+      this.#calls = new Calls(catalog, new Records(catalog.layout, options.schema))
+    }
+    this.#catalog = this.#calls.catalog
+    this.#records = this.#calls.records
+  }
+
+  /** The prefix of all keys of the collection or partition, relative to its client. */
+  get prefix(): string {
+    return this.#catalog.layout.prefix
+  }
+
+  /**
+   * Returns one partition, without a request. It reads as empty until its first write.
+   * @example
+   * const { items } = await events.partition('acme').list({ index: 'time', reverse: true })
+   */
+  partition(value: PartitionValue): Partition<Value, Indexes, Input, Totals> {
+    const { client, layout } = this.#catalog
+    return new Collection<Value, Indexes, Input, Totals, undefined>(
+      client,
+      layout.name,
+      this.#calls.partition(value) as object,
+    )
+  }
+
+  /** Yields the name of each partition that has been written and not cleared, in an order that has no meaning. */
+  async *partitions(options: ReadOptions = {}): AsyncIterable<string> {
+    yield* this.#calls.partitions(await this.#sourceFor('partitions', options, []))
   }
 
   /** Returns the record, or undefined if it does not exist. */
-  async get(id: string, options?: ReadOptions): Promise<Value | undefined> {
-    const bytes = await this.#catalog.client.get(this.#catalog.layout.record(id), options)
+  get(this: Unpartitioned<PartitionBy>, id: string, options?: ReadOptions): Promise<Value | undefined>
+  async get(id: string, options: ReadOptions = {}): Promise<Value | undefined> {
+    const { client, layout, partitionBy } = this.#calls.single('get')
+    if (partitionBy !== undefined) await this.#catalog.verify(options)
+    const bytes = await client.get(layout.record(id), options)
     return bytes && (await this.#records.decode(id, bytes))
   }
 
   /** Returns up to 1,000 records, in the order of `ids`. */
-  async getMany(ids: readonly string[], options?: ReadOptions): Promise<(Value | undefined)[]> {
-    return await this.#decodeAll(ids, (keys) => this.#catalog.client.getMany(keys, options))
+  getMany(
+    this: Unpartitioned<PartitionBy>,
+    ids: readonly string[],
+    options?: ReadOptions,
+  ): Promise<(Value | undefined)[]>
+  async getMany(ids: readonly string[], options: ReadOptions = {}): Promise<(Value | undefined)[]> {
+    return await this.#calls.getMany('getMany', ids, async (keys) => {
+      await this.#catalog.verify(options)
+      return await this.#catalog.client.getMany(keys, options)
+    })
   }
 
   /** Returns the record with these values in a unique index, or undefined if there is none. */
-  async find<Name extends UniqueIndexName<Indexes>>(
+  find<Name extends UniqueIndexName<Indexes>>(
+    this: Unpartitioned<PartitionBy>,
     index: Name,
     fields: UniqueFields<Input, Indexes[Name]['fields']>,
-    options: ReadOptions = {},
-  ): Promise<StoredRecord<Value> | undefined> {
+    options?: ReadOptions,
+  ): Promise<StoredRecord<Value> | undefined>
+  async find(index: string, fields: unknown, options: ReadOptions = {}): Promise<StoredRecord<Value> | undefined> {
     toCallOptions('get', options)
-    return await find(this.#reader(sourceOf(this.#catalog, options)), index, fields)
+    const reader = this.#calls.reader('find', sourceOf(this.#catalog, options))
+    await this.#catalog.verify(options)
+    return await find(reader, index, fields)
   }
 
   /**
    * Returns one page of records, in the order of an index or of their ids. Paging neither misses nor repeats a record that
    * does not change meanwhile. In a transaction or a snapshot, the result is exact. `timeout` applies to each request.
    */
-  async list(query: ListQuery<Input, Indexes> & ReadOptions = {}, ...extra: never[]): Promise<Page<Value>> {
-    return await list(this.#readerFor('list', query, extra), query as Query)
+  list(this: Unpartitioned<PartitionBy>, query?: ListQuery<Input, Indexes> & ReadOptions): Promise<Page<Value>>
+  async list(query: ReadOptions = {}, ...extra: never[]): Promise<Page<Value>> {
+    return await list(this.#calls.reader('list', await this.#sourceFor('list', query, extra)), query as Query)
   }
 
   /**
-   * Yields all records that a query selects, or the first `limit`, and reads pages as it goes.
+   * Yields all records that a query selects, or the first `limit`, and reads pages as it goes. In a partitioned
+   * collection, they are ordered only within each partition.
    * @example
    * for await (const { id, value } of orders.scan({ index: 'customer', where: { customerId } })) console.log(id, value)
    */
   async *scan(
     query: ScanQuery<Input, Indexes> & ReadOptions = {},
     ...extra: never[]
-  ): AsyncIterable<StoredRecord<Value>> {
-    yield* scan(this.#readerFor('scan', query, extra), query as Query)
+  ): AsyncIterable<StoredRecord<Value> & InPartition<PartitionBy>> {
+    const records = this.#calls.scan(await this.#sourceFor('scan', query, extra), query as Query)
+    yield* records as AsyncIterable<StoredRecord<Value> & InPartition<PartitionBy>>
   }
 
-  /** Returns the number of records that `scan` would yield. Its cost grows with that number, so keep totals with `increment`. */
+  /** Returns the number of records that `scan` would yield. Its cost grows with that number, unlike that of `total`. */
   async count(query: CountQuery<Input, Indexes> & ReadOptions = {}, ...extra: never[]): Promise<number> {
-    return await count(this.#readerFor('count', query, extra), query as Query)
+    return await this.#calls.count(await this.#sourceFor('count', query, extra), query as Query)
+  }
+
+  /**
+   * Returns one page of the groups of a total. The count and the sums of each group are from one instant.
+   * @example
+   * const { items } = await acme.groups('daily', { from: new Date('2027-01-01'), to: new Date('2027-02-01') })
+   */
+  groups<Name extends keyof Totals & string>(
+    this: Unpartitioned<PartitionBy>,
+    name: Name,
+    query?: GroupsQuery<Input, Totals[Name]> & ReadOptions,
+  ): Promise<GroupPage<Input, Totals[Name]>>
+  async groups(name: string, query: ReadOptions = {}, ...extra: never[]): Promise<unknown> {
+    return await groups(
+      this.#calls.reader('groups', await this.#sourceFor('groups', query, extra)),
+      name,
+      query as Query,
+    )
+  }
+
+  /**
+   * Adds up the matching groups of a total, at one instant. Several partitions are read at one instant only in a snapshot or
+   * a transaction. Rejects with PRECONDITION_FAILED and the `reason` `out-of-range` unless each sum is a safe integer.
+   */
+  total<Name extends keyof Totals & string>(
+    name: Name,
+    query?: TotalQuery<Input, Totals[Name]> & ReadOptions,
+  ): Promise<Sums<Totals[Name]>>
+  async total(name: string, query: ReadOptions = {}, ...extra: never[]): Promise<unknown> {
+    const source = await this.#sourceFor('total', query, extra)
+    return await total({ catalog: this.#catalog, source }, name, query as Query)
   }
 
   /** Adds a record. Rejects with PRECONDITION_FAILED and the `reason` `record-exists` or `unique-violation`. */
   create(id: string, value: Input, options: RecordWriteOptions & RecordTtl = {}): Promise<void> {
-    return this.#put(this.#runAlone, 'create', id, value, options)
+    return this.#calls.put(this.#runAlone(options), 'create', id, value, options)
   }
 
   /** Adds or replaces a record. Rejects with PRECONDITION_FAILED and the `reason` `unique-violation`. */
   put(id: string, value: Input, options: RecordWriteOptions & RecordTtl = {}): Promise<void> {
-    return this.#put(this.#runAlone, 'put', id, value, options)
+    return this.#calls.put(this.#runAlone(options), 'put', id, value, options)
   }
 
   /**
@@ -165,33 +277,60 @@ export class Collection<Value = unknown, const Indexes extends AnyIndexes = Inde
    * await orders.update(id, (order) => ({ ...order, status: 'paid' }))
    */
   update(
+    this: Unpartitioned<PartitionBy>,
     id: string,
     change: (old: Value) => Input,
-    options: RecordWriteOptions & RecordTtl = {},
-  ): Promise<Value | undefined> {
-    return this.#update(this.#runAlone, id, change, options)
+    options?: RecordWriteOptions & RecordTtl,
+  ): Promise<Value | undefined>
+  update(id: string, change: (old: Value) => Input, options = {}): Promise<Value | undefined> {
+    return this.#calls.update(this.#runAlone(options), id, change, options)
   }
 
   /** Deletes a record, and returns whether it existed. */
-  del(id: string, options: RecordWriteOptions = {}): Promise<boolean> {
-    return this.#del(this.#runAlone, id, options)
+  del(this: Unpartitioned<PartitionBy>, id: string, options?: RecordWriteOptions): Promise<boolean>
+  del(id: string, options = {}): Promise<boolean> {
+    return this.#calls.del(this.#runAlone(options), id, options)
   }
 
   /**
    * Puts records in order and in batches, and returns their number. Each is atomic, but the whole is not: after an error,
-   * those before the first of `details.ids` are written.
+   * those before the first of `details.ids` are written, and in other partitions, later ones may be.
    * @example
    * await orders.putMany([['1', first], ['2', second]])
    */
-  async putMany(
-    records: Iterable<readonly [id: string, value: Input]> | AsyncIterable<readonly [id: string, value: Input]>,
+  async putMany(records: NewRecords<Input>, options: MaintenanceOptions & RecordTtl = {}): Promise<number> {
+    return (await this.#writeMany('putMany', records, options)).written
+  }
+
+  /**
+   * As `putMany`, but leaves a record alone if its id exists, so it can be repeated safely. After a lost reply, the records
+   * that it had created count as `existing`.
+   * @example
+   * const { created, existing } = await events.createMany(batch.map((event) => [event.id, event]))
+   */
+  async createMany(
+    records: NewRecords<Input>,
     options: MaintenanceOptions & RecordTtl = {},
-  ): Promise<number> {
-    rejectUnknownFields(options, 'putMany', ['ttl', 'onProgress', ...REQUEST_OPTIONS])
-    const { ttl, ...rest } = options
-    checkMaintenance('putMany', rest)
-    toCallOptions('put', { ttl } as RequestOptions)
-    return await putMany(this.#catalog, records, this.#records.put, options)
+  ): Promise<CreateManyResult> {
+    const { done, written } = await this.#writeMany('createMany', records, options)
+    return { created: written, existing: done - written }
+  }
+
+  /**
+   * Deletes the records that a query selects, and returns their number. Each deletion is atomic, and applies only to a
+   * record that still matches.
+   * @example
+   * await events.delWhere({ index: 'time', to: new Date(Date.now() - 90 * 86_400_000) })
+   */
+  async delWhere(query: DeleteQuery<Input, Indexes> & RequestOptions, ...extra: never[]): Promise<number> {
+    rejectArguments('delWhere', extra)
+    rejectUnknownFields(query, 'delWhere', [...DEL_WHERE_FIELDS, ...REQUEST_OPTIONS])
+    checkSelection(query as Query)
+    const { index, where, from, to, startsWith, ...options } = query as Query & RequestOptions
+    toCallOptions('get', options)
+    return await sumOverParts(this.#catalog, options, (part) =>
+      delWhere(part, { index, where, from, to, startsWith }, options),
+    )
   }
 
   /**
@@ -208,7 +347,10 @@ export class Collection<Value = unknown, const Indexes extends AnyIndexes = Inde
   ): Promise<number> {
     if (change !== undefined && typeof change !== 'function')
       throw invalidArgument('the first argument of migrate must be a function, or undefined')
-    return await migrate(this.#catalog, (id) => this.#records.migrate(id, change), checkMaintenance('migrate', options))
+    return await sumOverParts(this.#catalog, checkMaintenance('migrate', options), (part, own) => {
+      const records = this.#records.in(part.layout)
+      return migrate(part, (id) => records.migrate(id, change), own)
+    })
   }
 
   /**
@@ -220,191 +362,93 @@ export class Collection<Value = unknown, const Indexes extends AnyIndexes = Inde
    *   invoices.pushIn(tx, id)
    * })
    */
-  in(source: Tx | TxView<unknown, never>): CollectionTx<Value, Indexes, Input>
-  in(source: Tx | TxView<unknown, never> | Snapshot | SnapshotView<unknown>): CollectionReader<Value, Indexes, Input>
-  in(source: object): CollectionReader<Value, Indexes, Input> {
-    const { scope, layout } = this.#catalog
-    const tx = txScopeOf(source)
-    const snapshot = snapshotScopeOf(source)
-    const namespace = (tx ?? snapshot)?.namespace
-    if (namespace === undefined || (tx?.hooks ?? snapshot)?.owner !== scope.world)
-      throw invalidArgument("the argument of in must be a transaction or a snapshot of the collection's own client")
-    const base = bytesToLatin1(scope.namespace) + bytesToLatin1(utf8Encode(`${layout.name}/`))
-    if (!base.startsWith(bytesToLatin1(namespace)))
-      throw invalidArgument('the collection must lie within the namespace of the transaction or snapshot')
-    if (tx?.hooks !== undefined) return this.#inTransaction(toTxSource(this.#catalog, tx.hooks))
-    return this.#reading(snapshotSource(this.#catalog, snapshot?.root as Snapshot), (call) => call())
+  in(
+    source: Tx | TxView<unknown, never>,
+  ): [PartitionBy] extends [string]
+    ? PartitionedTx<Value, Indexes, Input, Totals>
+    : CollectionTx<Value, Indexes, Input, Totals>
+  in(
+    source: Tx | TxView<unknown, never> | Snapshot | SnapshotView<unknown>,
+  ): [PartitionBy] extends [string]
+    ? PartitionedReader<Value, Indexes, Input, Totals>
+    : CollectionReader<Value, Indexes, Input, Totals>
+  in(source: object): object {
+    return this.#calls.in(source)
   }
 
   /** Delivers the changes of the records. See `Client.watch`. */
-  watch(options: RecordWatchOptions = {}): AsyncIterableIterator<RecordEvent<Value>> {
-    const { client, layout } = this.#catalog
-    const open = (): AsyncIterator<WatchEvent> => {
-      rejectUnknownFields(options, 'watch', ['id', 'from', 'initial', 'previous', 'onInvalid', ...REQUEST_OPTIONS])
-      const { id, onInvalid: _, ...rest } = options
-      skipsInvalid(options)
-      return client.watch({ ...rest, ...(id === undefined ? layout.allRecords : { key: layout.record(id) }) })
-    }
-    /** Returns undefined for a record that is skipped. */
-    const decode = async (id: string, bytes: Uint8Array): Promise<{ readonly value: Value } | undefined> => {
-      try {
-        return { value: await this.#records.decode(id, bytes) }
-      } catch (error) {
-        if (skipsInvalid(options) && isUnreadable(error)) return undefined
-        throw error
-      }
-    }
-    const toEvent = async (event: WatchEvent): Promise<RecordEvent<Value> | undefined> => {
-      if (event.type !== 'put' && event.type !== 'delete') return event
-      const { key, previous, ...rest } = event
-      const id = keyText(key).slice(layout.records.length)
-      const before = previous && (await decode(id, previous))
-      const change = { id, ...(before && { previous: before.value }) }
-      if (rest.type === 'delete') return { ...rest, ...change }
-      const after = await decode(id, rest.value)
-      return after && { ...rest, ...after, ...change }
-    }
-    return mapIterator(
-      () => mapIterator(open, toEvent),
-      (event) => event as RecordEvent<Value>,
-      (event) => event === undefined,
-    )
+  watch(options: RecordWatchOptions = {}): AsyncIterableIterator<RecordEvent<Value, PartitionBy>> {
+    return watch(this.#catalog, this.#records, options) as AsyncIterableIterator<RecordEvent<Value, PartitionBy>>
   }
 
   /**
-   * Builds the declared indexes that are not ready, beside any writers. It resumes after an interruption, and several
+   * Builds the declared indexes and totals that are not ready, beside any writers. It resumes after an interruption, and several
    * processes can call it at once. Rejects with PRECONDITION_FAILED if records are duplicates, cannot be indexed, or are not
    * stored as the schema reads them; `details.ids` lists them, and the collection remains usable. It reads the records of a ready
    * index once more when the schema has begun to normalise one of its fields.
    */
   async build(options: MaintenanceOptions = {}): Promise<void> {
-    await build(this.#catalog, this.#records, checkMaintenance('build', options))
+    await build(this.#whole('build'), this.#records, checkMaintenance('build', options))
   }
 
-  /** Compares the records with the stored indexes and the schema. It changes nothing, and can run beside writers. */
+  /** Compares the records with the stored indexes, the totals and the schema. It changes nothing, and can run beside writers. */
   async check(options: MaintenanceOptions = {}): Promise<CheckResult> {
     return await check(this.#catalog, false, this.#records.newJudge(), checkMaintenance('check', options))
   }
 
   /**
    * Repairs the entries of all stored indexes, for example after raw writes, and returns what it found. It corrects the
-   * `missing` and `extra` entries, but changes no record, so `duplicates` and `invalid` records remain.
+   * `missing` and `extra` entries, but changes no record, so `duplicates` and `invalid` records remain. A total that is
+   * wrong is counted again, and is not ready meanwhile.
    */
   async rebuild(options: MaintenanceOptions = {}): Promise<CheckResult> {
     return await check(this.#catalog, true, this.#records.newJudge(), checkMaintenance('rebuild', options))
   }
 
-  /** Removes an index from the stored definition, deletes its entries, and returns whether it existed. */
+  /** Removes an index or a total from the stored definition, deletes its keys, and returns whether it existed. */
   async dropIndex(name: string, options: RequestOptions = {}): Promise<boolean> {
     toCallOptions('get', options)
-    return await dropIndex(this.#catalog, name, options)
+    return await dropIndex(this.#whole('dropIndex'), name, options)
   }
 
-  /** Deletes all records with their entries, and returns their number. It keeps the indexes, and is not atomic. */
+  /**
+   * Deletes all records with their entries, and returns their number. It keeps the indexes and totals, but no
+   * partition, and is not atomic.
+   */
   async clear(options: RequestOptions = {}): Promise<number> {
     rejectUnknownFields(options, 'clear', REQUEST_OPTIONS)
     toCallOptions('get', options)
-    return await clear(this.#catalog, options)
+    return await sumOverParts(this.#catalog, options, clear)
   }
 
-  readonly #runAlone: Run = (options, write) => {
-    rejectUnknownFields(options, write.kind, write.kind === 'del' ? WRITE_OPTIONS.slice(1) : WRITE_OPTIONS)
-    return writeAlone(this.#catalog, this.#checked(options, write), options as RecordWriteOptions)
-  }
-
-  #inTransaction(source: TxSource): CollectionTx<Value, Indexes, Input> {
-    const { hooks, state } = source
-    const inTurn = async <T>(call: () => Promise<T>): Promise<T> => {
-      const previous = state.turn
-      let release = (): void => {}
-      const turn = new Promise<void>((resolve) => {
-        release = resolve
-      })
-      // The commit waits for a call that was not awaited.
-      hooks.defer(turn)
-      state.turn = turn
-      await previous
-      return await call().finally(release)
-    }
-    const run: Run = (options, write) => {
-      rejectUnknownFields(options, `${write.kind} in a transaction`, write.kind === 'del' ? [] : ['ttl'])
-      const checked = this.#checked(options, write)
-      const written = inTurn(() => writeIn(this.#catalog, source, checked))
-      enqueue(this.#catalog, source, checked)
-      return written
-    }
-    return {
-      ...this.#reading(source.tx, inTurn),
-      create: (id, value, options = {}) => this.#put(run, 'create', id, value, options),
-      put: (id, value, options = {}) => this.#put(run, 'put', id, value, options),
-      update: (id, change, options = {}) => this.#update(run, id, change, options),
-      del: (id, options = {}) => this.#del(run, id, options),
+  #runAlone(options: RecordWriteOptions): Run {
+    const catalog = this.#catalog
+    return async (write) => {
+      rejectUnknownFields(options, write.kind, write.kind === 'del' ? WRITE_OPTIONS.slice(1) : WRITE_OPTIONS)
+      if (catalog instanceof Copy) await catalog.verify(options)
+      return await writeAlone(catalog instanceof Master ? await catalog.partitionOf(write) : catalog, write, options)
     }
   }
 
-  #reading(source: Source, inTurn: <T>(call: () => Promise<T>) => Promise<T>): CollectionReader<Value, Indexes, Input> {
-    const reader = this.#reader(source)
-    const getMany = async (ids: readonly string[], ...extra: unknown[]): Promise<(Value | undefined)[]> => {
-      rejectArguments('a read in a transaction or snapshot', extra)
-      return await this.#decodeAll(ids, (keys) => inTurn(() => source.getMany(keys)))
-    }
-    return {
-      get: async (id, ...extra: unknown[]) => (await getMany([id], ...extra))[0],
-      getMany,
-      find: (index, fields) => inTurn(() => find(reader, index, fields)),
-      list: async (query = {}) => {
-        rejectUnknownFields(query, 'a list in a transaction or snapshot', QUERY_FIELDS.list)
-        return await inTurn(() => list(reader, query as Query))
-      },
-      count: async (query = {}) => {
-        rejectUnknownFields(query, 'a count in a transaction or snapshot', QUERY_FIELDS.count)
-        return await inTurn(() => count(reader, query as Query))
-      },
-      async *scan(query = {}) {
-        rejectUnknownFields(query, 'a scan in a transaction or snapshot', QUERY_FIELDS.scan)
-        // The body of the caller's loop needs turns too.
-        const records = scan(reader, query as Query)[Symbol.asyncIterator]()
-        for (let step = await inTurn(() => records.next()); !step.done; step = await inTurn(() => records.next()))
-          yield step.value
-      },
-    }
+  #writeMany(call: 'putMany' | 'createMany', records: NewRecords<Input>, options: MaintenanceOptions & RecordTtl) {
+    rejectUnknownFields(options, call, ['ttl', 'onProgress', ...REQUEST_OPTIONS])
+    const { ttl, ...rest } = options
+    checkMaintenance(call, rest)
+    toCallOptions('put', { ttl } as RequestOptions)
+    return writeMany(this.#catalog, call, records, this.#records.put, options)
   }
 
-  #reader(source: Source): Reader<Value> {
-    const { decode, hasSchema } = this.#records
-    return { catalog: this.#catalog, source, decode, hasSchema }
-  }
-
-  #readerFor(call: keyof typeof QUERY_FIELDS, query: ReadOptions, extra: readonly unknown[]): Reader<Value> {
+  async #sourceFor(call: keyof typeof READ_FIELDS, query: ReadOptions, extra: readonly unknown[]): Promise<Source> {
     rejectArguments(call, extra)
-    rejectUnknownFields(query, call, [...QUERY_FIELDS[call], ...REQUEST_OPTIONS])
-    return this.#reader(sourceOf(this.#catalog, query))
+    rejectUnknownFields(query, call, [...READ_FIELDS[call], ...REQUEST_OPTIONS])
+    const source = sourceOf(this.#catalog, query)
+    await this.#catalog.verify(query)
+    return source
   }
 
-  async #decodeAll(ids: readonly string[], getMany: Source['getMany']): Promise<(Value | undefined)[]> {
-    const list = [...toList(ids, 'ids', Number.POSITIVE_INFINITY)]
-    const stored = await getMany(list.map((id) => this.#catalog.layout.record(id)))
-    return await Promise.all(stored.map(async (bytes, i) => bytes && this.#records.decode(String(list[i]), bytes)))
-  }
-
-  async #put(run: Run, kind: 'create' | 'put', id: string, value: Input, options: RecordTtl): Promise<void> {
-    await run(options, { kind, id, next: this.#records.put(value).next })
-  }
-
-  async #update(run: Run, id: string, change: (old: Value) => Input, options: RecordTtl): Promise<Value | undefined> {
-    if (typeof change !== 'function') throw invalidArgument('the second argument of update must be a function')
-    const { text } = await run(options, { kind: 'update', id, next: this.#records.update(id, change) })
-    return text === undefined ? undefined : await this.#records.decode(id, utf8Encode(text))
-  }
-
-  async #del(run: Run, id: string, options: object): Promise<boolean> {
-    return (await run(options, { kind: 'del', id, next: () => undefined })).existed
-  }
-
-  #checked(options: RecordTtl, write: Parameters<Run>[1]): Write {
-    toCallOptions('put', options as RequestOptions)
-    this.#catalog.layout.record(write.id)
-    return { ...write, ttl: options.ttl, keepsTtl: write.kind === 'update' && options.ttl === undefined }
+  #whole(call: string): Catalog {
+    if (!(this.#catalog instanceof Copy)) return this.#catalog
+    throw invalidArgument(`${call} applies to all partitions`, 'call it on the whole collection')
   }
 }
 

@@ -4,9 +4,11 @@
  *
  * | Field of the JSON document | Meaning                                                                     |
  * |----------------------------|-----------------------------------------------------------------------------|
- * | `format`                   | 3 with `types`, 2 with `multiEntry`, `ignoreCase` or `defaults`, or else 1  |
- * | `indexes`                  | `name`, `fields`, `unique`, those options, `generation` and `ready` of each |
+ * | `format`                   | 3 with `types`, `total` or `partitionBy`, 2 with other options, or else 1   |
+ * | `partitionBy`              | In a master and its copies, the field that names a record's partition       |
+ * | `indexes`                  | Each index and total, with its options, `generation` and `ready`            |
  * | `dropped`                  | Names of dropped indexes. A declaration adds these again only in `build`    |
+ * | `dropping`                 | In a master, the dropped indexes that some partitions may still have        |
  *
  * Within a generation, an index changes only from building to ready, and is then dropped for good.
  */
@@ -19,7 +21,6 @@ import {
   invalid,
   invalidArgument,
   type RequestOptions,
-  rejectUnknownFields,
   type TxnCondition,
   type TxnOptions,
   type TxnRequest,
@@ -27,24 +28,32 @@ import {
   toKey,
 } from '../../client/index.ts'
 import { clusterReplaced, FlotillaError } from '../../protocol/error-api/index.ts'
-import { FIELD_TYPES } from './field-types.ts'
-import { encodeTyped, type Index, Layout, type Scalar } from './layout.ts'
-import { isJsonObject, mapFields, own, parseRecord } from './record-json.ts'
-import type { FieldType } from './types.ts'
+import {
+  type Declaration,
+  type Declared,
+  describe,
+  fieldIndexesOf,
+  INDEXES_MAX,
+  isIndex,
+  isSameIndex,
+  isStrings,
+  tooManyIndexes,
+} from './declarations.ts'
+import { type Index, Layout, titleOf } from './layout.ts'
+import { own, parseRecord } from './record-json.ts'
 
 const FORMAT_MAX = 3
-/** A write can touch two entries per index, and must fit in the 64 shards of a transaction. */
-const INDEXES_MAX = 30
-const FIELDS_MAX = 16
 const DROPPED_MAX = 100
-const INDEX_NAME = /^[\w.-]{1,64}$/
 
 export interface Definition {
+  readonly partitionBy?: string
+  /** Includes the totals. */
   readonly indexes: readonly Index[]
   readonly dropped: readonly string[]
+  readonly dropping?: readonly Generation[]
 }
 
-export type Declaration = Omit<Index, 'generation' | 'ready'>
+type Generation = Pick<Index, 'name' | 'generation'>
 
 /** A key that exists, with its revision and TTL. */
 export type Stored = Omit<EntryOf, 'key'>
@@ -59,12 +68,13 @@ export interface Version {
 
 const UNDEFINED: Definition = { indexes: [], dropped: [] }
 
-/** What the operations of one `Collection` share. */
-export class Catalog {
+/** What the operations of one collection or partition share. */
+export class Catalog implements Declared {
   readonly client: Client
   readonly scope: ClientScope
   readonly layout: Layout
   readonly declared: readonly Declaration[]
+  readonly partitionBy: string | undefined
   #bytes: Uint8Array | undefined
   #latest = UNDEFINED
   #forWrites: Version | undefined
@@ -72,15 +82,16 @@ export class Catalog {
   /** Aborts when the current call of `forWrites` has reloaded the definition, or has failed. */
   #reloaded: Cancellation | undefined
 
-  constructor(client: Client, name: string, indexes: object) {
+  constructor(client: Client, name: string, { declared, partitionBy }: Declared, partition?: string) {
     const scope = typeof client?.txn === 'function' ? clientScopeOf(client) : undefined
     if (scope === undefined) throw invalidArgument('a collection must have a client or a namespace, not a view')
     if (typeof name !== 'string' || name === '' || name.includes('/'))
       throw invalidArgument('the name of a collection must be a string without a slash', 'use db.namespace(prefix)')
     this.client = client
     this.scope = scope
-    this.layout = new Layout(name, scope.namespace.length)
-    this.declared = toDeclarations(indexes)
+    this.layout = new Layout(name, scope.namespace.length, partition)
+    this.declared = declared
+    this.partitionBy = partitionBy
     toKey(this.layout.definition)
   }
 
@@ -101,11 +112,33 @@ export class Catalog {
     return ready || this.declarationOf(name) !== undefined
   }
 
-  /** Equal definitions yield the same array. */
+  /** The indexes whose fields a schema must store as it reads them. Equal definitions yield the same array. */
   bindingOf(definition: Definition): readonly Index[] {
-    if (this.#binding?.definition !== definition)
-      this.#binding = { definition, indexes: definition.indexes.filter((index) => this.isBinding(index)) }
+    if (this.#binding?.definition !== definition) {
+      const binding = definition.indexes.filter((index) => this.isBinding(index))
+      this.#binding = { definition, indexes: [...binding.flatMap(fieldIndexesOf), ...this.partitionFields] }
+    }
     return this.#binding.indexes
+  }
+
+  /** For a schema, the field that names the partition counts as indexed. */
+  get partitionFields(): Index[] {
+    const { partitionBy } = this
+    if (partitionBy === undefined) return []
+    return [{ name: 'partitionBy', fields: [partitionBy], unique: false, generation: '', ready: true }]
+  }
+
+  /** Whether a definition was stored at the last read. */
+  get isStored(): boolean {
+    return this.#latest !== UNDEFINED
+  }
+
+  /** Rejects if the stored collection is not partitioned as declared. */
+  async verify(_options: RequestOptions): Promise<void> {}
+
+  /** The index that an absent partition would receive. */
+  async inherited(_name: string, _options: RequestOptions): Promise<Declaration | undefined> {
+    return undefined
   }
 
   /** The definition that was read last. It only predicts the keys to read. */
@@ -117,7 +150,9 @@ export class Catalog {
   decode(bytes: Uint8Array | undefined): Definition {
     if (bytes === undefined ? this.#bytes === undefined : this.#bytes && compareBytes(bytes, this.#bytes) === 0)
       return this.#latest
-    this.#latest = bytes === undefined ? UNDEFINED : parseDefinition(bytes, this.layout.name)
+    const definition = bytes === undefined ? UNDEFINED : parseDefinition(bytes, this.layout.path)
+    if (bytes !== undefined && definition.partitionBy !== this.partitionBy) throw this.#otherPartitions(definition)
+    this.#latest = definition
     // The bytes can be a part of a whole response.
     this.#bytes = bytes && new Uint8Array(bytes)
     this.#forWrites = undefined
@@ -169,21 +204,52 @@ export class Catalog {
     return definition !== UNDEFINED && this.#missing(definition, false).length === 0
   }
 
-  /** Adds the declared indexes to the stored definition. They are ready at once only if there are no records. */
+  /** Stores what a writer needs, and returns that version. */
   async register(request: () => RequestOptions, isExplicit = false): Promise<Version> {
-    const { client, layout } = this
-    this.#forWrites = await this.#change(request, async (definition) => {
+    this.#forWrites = await this.establish(request, isExplicit)
+    return this.#forWrites
+  }
+
+  /** Adds the declared indexes to the stored definition. They are ready at once only if there are no records. */
+  protected establish(request: () => RequestOptions, isExplicit: boolean): Promise<Version> {
+    const { layout, partitionBy } = this
+    return this.#change(request, async (definition) => {
       const missing = this.#missing(definition, isExplicit)
       if (missing.length === 0 && definition !== UNDEFINED) return undefined
       if (definition.indexes.length + missing.length > INDEXES_MAX) throw tooManyIndexes()
-      let ready = true
-      for await (const _ of client.keys({ ...request(), ...layout.allRecords, limit: 1 })) ready = false
+      const isNewMaster = partitionBy !== undefined && definition === UNDEFINED
+      if (isNewMaster) await this.rejectPlainRecords(request())
+      const records = partitionBy === undefined ? layout.allRecords : { prefix: layout.partitions }
+      const ready = await this.isEmpty(records, request())
       const added = missing.map((declaration) => ({ ...declaration, generation: this.randomName(), ready }))
       const dropped = definition.dropped.filter((name) => !missing.some((each) => each.name === name))
-      const next = { indexes: [...definition.indexes, ...added], dropped }
-      return { next, if: ready ? [{ ...layout.allRecords, holds: [] }] : [] }
+      const next = {
+        ...(isNewMaster && { partitionBy }),
+        ...definition,
+        indexes: [...definition.indexes, ...added],
+        dropped,
+      }
+      const empty = [...(ready ? [records] : []), ...(isNewMaster ? [layout.allRecords] : [])]
+      return { next, if: empty.map((range) => ({ ...range, holds: [] })) }
     })
-    return this.#forWrites
+  }
+
+  async isEmpty(range: { readonly prefix: string }, request: RequestOptions): Promise<boolean> {
+    for await (const _ of this.client.keys({ ...request, ...range, limit: 1 })) return false
+    return true
+  }
+
+  protected async rejectPlainRecords(request: RequestOptions): Promise<void> {
+    if (!(await this.isEmpty(this.layout.allRecords, request))) throw this.#otherPartitions(UNDEFINED)
+  }
+
+  #otherPartitions({ partitionBy: stored }: Definition): FlotillaError {
+    const shown = (field: string | undefined): string =>
+      field === undefined ? 'no partitions' : `partitionBy ${field}`
+    return invalidArgument(
+      `the collection ${this.layout.name} is stored with ${shown(stored)}, but declared with ${shown(this.partitionBy)}`,
+      'declare it as it is stored; to partition records differently, copy them to a collection with another name',
+    )
   }
 
   /** Does nothing if the index is ready or has been dropped. */
@@ -191,18 +257,39 @@ export class Catalog {
     await this.#change(request, (definition) => {
       this.requireClusterOf(since)
       if (currentOf(definition, index)?.ready !== false) return undefined
-      const indexes = definition.indexes.map((each) => (each.name === index.name ? { ...each, ready: true } : each))
-      return { next: { ...definition, indexes } }
+      return { next: withIndex(definition, { ...index, ready: true }) }
     })
     await this.client.del(this.layout.progressOf(index), request())
   }
 
-  /** Calls `onFound` if the index exists, before a write whose reply may be lost. */
-  async drop(name: string, request: () => RequestOptions, onFound: () => void): Promise<void> {
+  /** Replaces the generation of a total with one that is not ready. Does nothing if that has already happened. */
+  async renew(total: Index, since: Version, request: () => RequestOptions): Promise<void> {
     await this.#change(request, (definition) => {
-      if (!definition.indexes.some((each) => each.name === name)) return undefined
+      this.requireClusterOf(since)
+      if (currentOf(definition, total) === undefined) return undefined
+      return { next: withIndex(definition, { ...total, generation: this.randomName(), ready: false }) }
+    })
+  }
+
+  /** Calls `onFound` if the index exists, before a write whose reply may be lost. */
+  drop(name: string, request: () => RequestOptions, onFound: () => void): Promise<Version> {
+    return this.#change(request, (definition) => {
+      const index = definition.indexes.find((each) => each.name === name)
+      if (index === undefined) return undefined
       onFound()
-      return { next: withoutIndexes(definition, [name]) }
+      const dropping = [...(definition.dropping ?? []), { name, generation: index.generation }]
+      return { next: { ...withoutIndexes(definition, [name]), ...(this.partitionBy !== undefined && { dropping }) } }
+    })
+  }
+
+  /** Records that no partition has the indexes that were being dropped at this version. */
+  async markDropped(since: Version, request: () => RequestOptions): Promise<void> {
+    const done = new Set(since.definition.dropping?.map(({ generation }) => generation))
+    await this.#change(request, ({ dropping = [], ...definition }) => {
+      this.requireClusterOf(since)
+      const left = dropping.filter(({ generation }) => !done.has(generation))
+      if (left.length === dropping.length) return undefined
+      return { next: { ...definition, ...(left.length > 0 && { dropping: left }) } }
     })
   }
 
@@ -247,7 +334,7 @@ export class Catalog {
     return () => {
       const leftMs = deadlineMs - clock.nowMs()
       if (leftMs > 0) return { signal, traceparent, timeout: Math.max(1, Math.min(timeout, leftMs)) } as RequestOptions
-      const message = `an operation on the collection ${this.layout.name} did not complete within ${timeout} ms`
+      const message = `an operation on ${this.layout.title} did not complete within ${timeout} ms`
       throw new FlotillaError({ code: 'TIMEOUT', message, outcome: 'none', retryable: true })
     }
   }
@@ -265,16 +352,17 @@ export class Catalog {
     const declared = this.declarationOf(stored.name)
     if (declared === undefined || isSameIndex(declared, stored)) return
     throw invalidArgument(
-      `the index ${stored.name} of the collection ${this.layout.name} is stored as ${describe(stored)}, but declared as ` +
+      `${titleOf(stored)} of ${this.layout.title} is stored as ${describe(stored)}, but declared as ` +
         `${describe(declared)}; declare the new index under another name, call build(), and call ` +
         `dropIndex('${stored.name}') once no process uses the old one`,
     )
   }
 
-  /** A write neither revives a dropped index, nor raises the format of a stored definition. */
+  /** A write neither revives a dropped index, nor raises the format of a stored definition, nor changes a master. */
   #missing(definition: Definition, isExplicit: boolean): Declaration[] {
     const { indexes, dropped } = definition
     for (const index of indexes) this.checkDeclaration(index)
+    if (definition.partitionBy !== undefined && !isExplicit) return []
     const formatMax = definition === UNDEFINED ? FORMAT_MAX : formatOf(indexes)
     return this.declared.filter(
       (declared) =>
@@ -304,141 +392,42 @@ export function currentOf({ indexes }: Definition, { name, generation }: Index):
   return indexes.find((each) => each.name === name && each.generation === generation)
 }
 
-export function withoutIndexes({ indexes, dropped }: Definition, names: readonly string[]): Definition {
+/** Replaces the index with the same name. */
+export function withIndex(definition: Definition, index: Index): Definition {
+  return { ...definition, indexes: definition.indexes.map((each) => (each.name === index.name ? index : each)) }
+}
+
+export function withoutIndexes(definition: Definition, names: readonly string[]): Definition {
   return {
-    indexes: indexes.filter(({ name }) => !names.includes(name)),
-    dropped: [...dropped, ...names].slice(-DROPPED_MAX),
+    ...definition,
+    indexes: definition.indexes.filter(({ name }) => !names.includes(name)),
+    dropped: [...definition.dropped, ...names].slice(-DROPPED_MAX),
   }
 }
 
 export function definitionText(definition: Definition): string {
-  return JSON.stringify({ format: formatOf(definition.indexes), ...definition })
+  const format = definition.partitionBy === undefined ? formatOf(definition.indexes) : 3
+  return JSON.stringify({ format, ...definition })
 }
 
 function formatOf(indexes: readonly Declaration[]): number {
-  if (indexes.some(({ types }) => types)) return 3
+  if (indexes.some(({ types, total }) => types || total)) return 3
   return indexes.some(({ multiEntry, ignoreCase, defaults }) => multiEntry || ignoreCase || defaults) ? 2 : 1
 }
 
 /** Throws INVALID_VALUE unless the bytes are a definition that this release can maintain. */
 export function parseDefinition(bytes: Uint8Array, collection: string): Definition {
-  const { format, indexes, dropped } = (parseRecord(bytes) ?? {}) as Record<string, unknown>
+  const { format, partitionBy, indexes, dropped, dropping } = (parseRecord(bytes) ?? {}) as Record<string, unknown>
   const isKnown = format === 1 || format === 2 || format === FORMAT_MAX
-  if (isKnown && Array.isArray(indexes) && indexes.every(isIndex) && isStrings(dropped)) return { indexes, dropped }
+  const isGeneration = (each: unknown): boolean => isStrings([own(each, 'name'), own(each, 'generation')])
+  if (isKnown && Array.isArray(indexes) && indexes.every(isIndex) && isStrings(dropped)) {
+    if (partitionBy === undefined) return { indexes, dropped }
+    if (typeof partitionBy === 'string' && dropping === undefined) return { partitionBy, indexes, dropped }
+    if (typeof partitionBy === 'string' && Array.isArray(dropping) && dropping.every(isGeneration))
+      return { partitionBy, indexes, dropped, dropping }
+  }
   const subject = `the definition of the collection ${collection}`
   if (typeof format === 'number' && format > FORMAT_MAX)
     throw invalid('INVALID_VALUE', `${subject} has format ${format}, which requires a newer release of the client`)
   throw invalid('INVALID_VALUE', `${subject} is malformed`, 'delete its key, and call build() and rebuild()')
-}
-
-function isIndex(value: unknown): value is Index {
-  const {
-    name,
-    fields,
-    unique,
-    multiEntry = true,
-    ignoreCase = true,
-    defaults = {},
-    types = {},
-    generation,
-    ready,
-  } = (value ?? {}) as Record<string, unknown>
-  if (multiEntry !== true || ignoreCase !== true || !isDefaults(defaults) || !isTypes(types)) return false
-  const isNamed = [name, generation].every((each) => typeof each === 'string' && INDEX_NAME.test(each))
-  return isNamed && isStrings(fields) && fields.length > 0 && typeof unique === 'boolean' && typeof ready === 'boolean'
-}
-
-function isDefaults(value: unknown): value is Record<string, Scalar> {
-  const isScalar = (each: unknown): boolean =>
-    typeof each === 'string' || typeof each === 'boolean' || Number.isFinite(each)
-  return isJsonObject(value) && Object.values(value).every(isScalar)
-}
-
-function isTypes(value: unknown): value is Record<string, FieldType> {
-  const isType = (each: unknown): boolean => typeof each === 'string' && Object.hasOwn(FIELD_TYPES, each)
-  return isJsonObject(value) && Object.values(value).every(isType)
-}
-
-function isStrings(value: unknown): value is string[] {
-  return Array.isArray(value) && value.every((each) => typeof each === 'string')
-}
-
-function toDeclarations(indexes: object): Declaration[] {
-  if (typeof indexes !== 'object' || indexes === null || Array.isArray(indexes))
-    throw invalidArgument("indexes must be an object, such as { customer: { fields: ['customerId'] } }")
-  const entries = Object.entries(indexes)
-  if (entries.length > INDEXES_MAX) throw tooManyIndexes()
-  return entries.map(([name, options]) => {
-    checkIndexName(name)
-    if (Array.isArray(options)) throw invalidArgument(`the index ${name} must be an object, such as { fields: [...] }`)
-    rejectUnknownFields(options, `the index ${name}`, [
-      'fields',
-      'unique',
-      'multiEntry',
-      'ignoreCase',
-      'defaults',
-      'types',
-    ])
-    const {
-      fields,
-      unique = false,
-      multiEntry = false,
-      ignoreCase = false,
-      defaults = {},
-      types = {},
-    } = options as Record<string, unknown>
-    for (const [flag, value] of Object.entries({ unique, multiEntry, ignoreCase }))
-      if (typeof value !== 'boolean') throw invalidArgument(`${flag} of the index ${name} must be true or false`)
-    const isList = isStrings(fields) && fields.length > 0 && fields.length <= FIELDS_MAX
-    if (!isList || new Set(fields).size < fields.length || fields.some((path) => path.split('.').includes('')))
-      throw invalidArgument(`fields of the index ${name} must be an array of 1 to ${FIELDS_MAX} distinct dotted paths`)
-    if (!isDefaults(defaults) || Object.keys(defaults).some((field) => !fields.includes(field)))
-      throw invalidArgument(
-        `defaults of the index ${name} must give some of its fields a string, a number or a boolean`,
-      )
-    if (!isTypes(types) || Object.keys(types).some((field) => !fields.includes(field)))
-      throw invalidArgument(
-        `types of the index ${name} must give some of its fields the type time, number, string or boolean`,
-      )
-    for (const [field, type] of Object.entries(types))
-      if (Object.hasOwn(defaults, field) && encodeTyped(defaults[field], type, {}) === undefined)
-        throw invalidArgument(`the default of the field ${field} of the index ${name} must be ${FIELD_TYPES[type]}`)
-    const defaulted = fields.filter((field) => Object.hasOwn(defaults, field))
-    const typed = fields.filter((field) => Object.hasOwn(types, field))
-    return {
-      name,
-      fields: [...fields],
-      unique: unique === true,
-      ...(multiEntry === true && { multiEntry }),
-      ...(ignoreCase === true && { ignoreCase }),
-      ...(defaulted.length > 0 && { defaults: mapFields(defaulted, (field) => defaults[field]) as typeof defaults }),
-      ...(typed.length > 0 && { types: mapFields(typed, (field) => types[field]) as typeof types }),
-    }
-  })
-}
-
-export function checkIndexName(name: unknown): void {
-  if (typeof name !== 'string' || !INDEX_NAME.test(name))
-    throw invalidArgument('the name of an index must have 1 to 64 ASCII letters, digits, dots, hyphens or underscores')
-}
-
-function tooManyIndexes(): FlotillaError {
-  return invalidArgument(`a collection must have at most ${INDEXES_MAX} indexes, including those of other processes`)
-}
-
-export function isSameIndex(a: Declaration, b: Declaration): boolean {
-  if (a.unique !== b.unique || a.multiEntry !== b.multiEntry || a.ignoreCase !== b.ignoreCase) return false
-  const isSameField = (field: string, i: number): boolean =>
-    field === b.fields[i] &&
-    own(a.defaults, field) === own(b.defaults, field) &&
-    own(a.types, field) === own(b.types, field)
-  return a.fields.length === b.fields.length && a.fields.every(isSameField)
-}
-
-function describe({ fields, unique, multiEntry, ignoreCase, defaults, types }: Declaration): string {
-  const flags = Object.entries({ unique, multiEntry, ignoreCase }).map(([flag, isSet]) => (isSet ? `${flag} ` : ''))
-  const maps = Object.entries({ defaults, types }).map(([name, map]) =>
-    map ? ` with the ${name} ${JSON.stringify(map)}` : '',
-  )
-  return `${flags.join('')}(${fields.join(', ')})${maps.join('')}`
 }

@@ -8,7 +8,9 @@
  * | `_ix/definition`                   | The indexes; see `definition.ts`                             |
  * | `_ix/e/INDEX/GENERATION/FIELDS`    | The id of the record that holds a value of a unique index    |
  * | `_ix/e/INDEX/GENERATION/FIELDSID`  | The id, for any other index                                  |
+ * | `_ix/e/TOTAL/GENERATION/FIELDSN`   | The count or a sum of a group; see `groups.ts`               |
  * | `id/ID`                            | The record, as JSON                                          |
+ * | `p/HASH/PARTITION/`                | The same keys for one partition; see `partitions.ts`         |
  *
  * Each field is a type letter, its value and `!`. The terminator sorts below every character of a value, so that entries
  * sort by their first field, then by their second, and finally by id.
@@ -18,8 +20,9 @@ import { invalid, invalidArgument } from '../../client/index.ts'
 import type { FlotillaError } from '../../protocol/error-api/index.ts'
 import { foldCase } from './case-folding.ts'
 import { FIELD_TYPES, instantOf, numberOf, typeOfWrapper } from './field-types.ts'
+import { PARTITIONS, partitionPath } from './partition-names.ts'
 import { fieldOf, isJsonObject, own, roundedIntegers } from './record-json.ts'
-import type { FieldType } from './types.ts'
+import type { FieldType, Period } from './types.ts'
 
 export const RECORDS = '/id/'
 export const RESERVED = '/_ix/'
@@ -30,9 +33,14 @@ export const ENTRY_GRACE_SECONDS = 60
 
 /** The entries of one record in all indexes. With the record and the definition, they fit in the shards of a transaction. */
 export const ENTRIES_MAX = 60
+const SHOWN_CHARS_MAX = 100
+
+/** In a total, the encoded value of a missing or null field. It sorts before every type. */
+export const NULL_PART = 'a!'
 
 export type Scalar = boolean | number | string
 
+/** An index, or a total, whose `fields` are those of `by`. */
 export interface Index {
   readonly name: string
   readonly fields: readonly string[]
@@ -43,6 +51,8 @@ export interface Index {
   readonly defaults?: Readonly<Record<string, Scalar>>
   /** Present only if a field has a type, and needs format 3. */
   readonly types?: Readonly<Record<string, FieldType>>
+  /** Present only in a total, and needs format 3. `sum` is sorted. */
+  readonly total?: { readonly per?: Readonly<Record<string, Period>>; readonly sum: readonly string[] }
   /** Distinguishes the entries from those of any earlier index with this name. */
   readonly generation: string
   readonly ready: boolean
@@ -59,19 +69,52 @@ export function possibleOwners(prefix: string): string[] {
 /** All keys are relative to the namespace of the collection's client. */
 export class Layout {
   readonly name: string
+  readonly partition: string | undefined
+  /** The prefix of all keys, without its final slash. */
+  readonly path: string
+  readonly prefix: string
   readonly records: string
   readonly definition: string
   readonly entries: string
   readonly builds: string
+  readonly partitions: string
+  readonly #namespaceBytes: number
   readonly #keyBytesMax: number
 
-  constructor(name: string, namespaceBytes: number) {
+  constructor(name: string, namespaceBytes: number, partition?: string) {
+    const path = partition === undefined ? name : partitionPath(name, partition)
     this.name = name
-    this.records = name + RECORDS
-    this.definition = name + DEFINITION
-    this.entries = `${name}${RESERVED}e/`
-    this.builds = `${name}${RESERVED}build/`
+    this.partition = partition
+    this.path = path
+    this.prefix = `${path}/`
+    this.records = path + RECORDS
+    this.definition = path + DEFINITION
+    this.entries = `${path}${RESERVED}e/`
+    this.builds = `${path}${RESERVED}build/`
+    this.partitions = path + PARTITIONS
+    this.#namespaceBytes = namespaceBytes
     this.#keyBytesMax = LIMITS.keyBytesMax - namespaceBytes
+  }
+
+  of(partition: string): Layout {
+    return new Layout(this.name, this.#namespaceBytes, partition)
+  }
+
+  /** The end of the records, which follow the definition and the entries. */
+  get end(): string {
+    return `${this.records.slice(0, -1)}0`
+  }
+
+  /** For messages. */
+  get title(): string {
+    const collection = `the collection ${this.name}`
+    if (this.partition === undefined) return collection
+    return `the partition ${JSON.stringify(this.partition.slice(0, SHOWN_CHARS_MAX))} of ${collection}`
+  }
+
+  /** For the `details` of errors. */
+  get details(): { readonly collection: string; readonly partition?: string } {
+    return { collection: this.name, ...(this.partition !== undefined && { partition: this.partition }) }
   }
 
   /** Throws INVALID_ARGUMENT for a malformed id. */
@@ -142,7 +185,7 @@ export class Layout {
   }
 
   #entriesOf(index: Index, id: string, record: unknown, isRounded?: (number: number) => boolean): Entries {
-    if (record === undefined) return []
+    if (record === undefined || index.total) return []
     if (!isJsonObject(record))
       return invalidArgument(
         'a record of a collection with indexes must be an object',
@@ -155,8 +198,7 @@ export class Layout {
     let isComplete = true
     for (const field of index.fields) {
       const found = fieldOf(record, field)
-      if (found === undefined && hasDottedName(record, field))
-        return unindexable(index, field, 'is a path through nested objects, but the record has a name with a dot')
+      if (found === undefined && hasDottedName(record, field)) return dottedName(index, field)
       if (index.multiEntry && elements === undefined && Array.isArray(found) && !liesInArray(record, field)) {
         head = tail
         tail = ''
@@ -177,8 +219,11 @@ export class Layout {
     if (elements !== undefined && elements.size > ENTRIES_MAX) return tooManyEntries(index)
     if (!index.unique) tail += escaped(id)
     const keys = elements === undefined ? [tail] : Array.from(elements, (element) => head + element + tail)
-    if (keys.every(this.fits, this)) return keys
-    const message = `an entry of the index ${index.name} must have at most ${LIMITS.keyBytesMax} bytes`
+    return keys.every(this.fits, this) ? keys : this.tooLong(index)
+  }
+
+  tooLong(index: Index): FlotillaError {
+    const message = `${index.total ? 'a group' : 'an entry'} of ${titleOf(index)} must have at most ${LIMITS.keyBytesMax} bytes`
     return invalid('KEY_TOO_LARGE', message, 'index a prefix or a hash of a long field, or use a shorter id')
   }
 
@@ -189,7 +234,7 @@ export class Layout {
 }
 
 /** Encodes a value of a field. Returns undefined if it is missing or null. */
-function partOf(
+export function partOf(
   index: Index,
   field: string,
   value: unknown,
@@ -209,18 +254,22 @@ function liesInArray(record: unknown, field: string): boolean {
 }
 
 /** Whether the rest of the path is a single name at some level, as in an update for MongoDB. */
-function hasDottedName(record: unknown, field: string): boolean {
+export function hasDottedName(record: unknown, field: string): boolean {
   const dot = field.indexOf('.')
   if (dot < 0 || !isJsonObject(record)) return false
   return Object.hasOwn(record, field) || hasDottedName(own(record, field.slice(0, dot)), field.slice(dot + 1))
 }
 
-function problemOf({ multiEntry }: Index, type: FieldType | undefined, value: unknown): string {
+export function dottedName(index: Index, field: string): FlotillaError {
+  return unindexable(index, field, 'is a path through nested objects, but the record has a name with a dot')
+}
+
+function problemOf({ multiEntry, total }: Index, type: FieldType | undefined, value: unknown): string {
   const expected = `must be ${type ? FIELD_TYPES[type] : 'a string, a number, a boolean or null'}`
   if (Array.isArray(value))
     return multiEntry
       ? `${expected}; one field of a record can be an array of those`
-      : `${expected}, but is or lies in an array; see multiEntry`
+      : `${expected}, but is or lies in an array${total ? '' : '; see multiEntry'}`
   const wrapped = type ? undefined : typeOfWrapper(Object.keys(value as object)[0])
   return `${expected}, but is ${kindOf(value, type)}${wrapped ? `; declare the type ${wrapped} for it` : ''}`
 }
@@ -240,8 +289,12 @@ function tooManyEntries({ name }: Index): FlotillaError {
   )
 }
 
-function unindexable({ name }: Index, field: string, problem: string): FlotillaError {
-  return invalidArgument(`the field ${field} of the index ${name} ${problem}`)
+export function unindexable(index: Index, field: string, problem: string): FlotillaError {
+  return invalidArgument(`the field ${field} of ${titleOf(index)} ${problem}`)
+}
+
+export function titleOf({ name, total }: Pick<Index, 'name' | 'total'>): string {
+  return `the ${total ? 'total' : 'index'} ${name}`
 }
 
 export function typeOfField({ types }: Pick<Index, 'types'>, field: string): FieldType | undefined {
@@ -277,6 +330,28 @@ export function encodeField(value: Scalar, { ignoreCase }: Pick<Index, 'ignoreCa
   let text = `n${HEX_BYTES[BITS.getUint8(0) ^ (mask | 0x80)]}`
   for (let i = 1; i < 8; i++) text += HEX_BYTES[BITS.getUint8(i) ^ mask]
   return `${text}!`
+}
+
+/** The value of an encoded field without its terminator. A time becomes ISO text. */
+export function decodeField(part: string): Scalar | null {
+  const text = part.slice(1)
+  switch (part[0]) {
+    case 's':
+      return text.replace(/[#~]..|\ud7ff..../g, (code) => String.fromCharCode(Number.parseInt(code.slice(1), 16)))
+    case 'b':
+      return text === '1'
+    case 'n': {
+      const bits = BigInt(`0x${text}`)
+      BITS.setBigUint64(0, bits >> 63n ? bits ^ (1n << 63n) : ~bits)
+      return BITS.getFloat64(0)
+    }
+    case 't': {
+      const seconds = new Date((Number(text.slice(0, 14)) - SECONDS_BIAS) * 1000).toISOString().slice(0, -4)
+      return `${seconds}${text.slice(14, text.endsWith('000000') ? 17 : undefined)}Z`
+    }
+    default:
+      return null
+  }
 }
 
 /** Makes the seconds of every `Date` positive. */

@@ -1,22 +1,19 @@
 /** The operations on a whole collection. Each runs beside writers, in small steps, and can be repeated after a crash. */
-import { LIMITS, present, utf8Decode } from '../../base/index.ts'
-import {
-  type BatchOperation,
-  type EntryOf,
-  invalidArgument,
-  type RequestOptions,
-  type TxnCondition,
-} from '../../client/index.ts'
-import { type BuildResult, buildIndex, LISTED_MAX, RecordPass } from './backfill.ts'
-import { type Batch, meanBytes, readRecords, retrying, walk } from './batches.ts'
-import { type Catalog, checkIndexName, currentOf, type Definition } from './definition.ts'
+import { LIMITS, present, utf8Decode, utf8DecodeLossy } from '../../base/index.ts'
+import type { BatchOperation, EntryOf, RequestOptions } from '../../client/index.ts'
+import { type BuildResult, buildIndex, LISTED_MAX, RecordPass, wasDropped } from './backfill.ts'
+import { type Batch, meanBytes, readRecords, reporter, retrying, walk } from './batches.ts'
+import { checkIndexName, fieldIndexesOf } from './declarations.ts'
+import type { Catalog, Version } from './definition.ts'
 import { ENTRY_GRACE_SECONDS, entryTtl, type Index } from './layout.ts'
+import { buildEverywhere, checkPartitions, finishDrops } from './partition-passes.ts'
+import { Copy, isCopyOf, Master } from './partitions.ts'
 import { parseRecord } from './record-json.ts'
 import type { Judge, Records } from './records.ts'
 import { verifyIndex } from './schema-changes.ts'
+import { buildTotal, deleteAllEmptyGroups, wrongTotals } from './totals.ts'
 import type { CheckResult, MaintenanceOptions, Progress } from './types.ts'
 import { MissortedFields } from './untyped-fields.ts'
-import { entryChanges, readKeys, writeAlone } from './writes.ts'
 
 /** An entry's TTL counts from its commit, which can follow the read of the record's TTL by a transaction's timeout. */
 const EXPIRING_SECONDS = ENTRY_GRACE_SECONDS + LIMITS.requestTimeoutMsMax / 1000
@@ -24,59 +21,90 @@ const EXPIRING_SECONDS = ENTRY_GRACE_SECONDS + LIMITS.requestTimeoutMsMax / 1000
 export async function build(
   catalog: Catalog,
   records: Pick<Records<unknown, unknown>, 'newJudge' | 'reread'>,
-  { onProgress, ...options }: MaintenanceOptions,
+  all: MaintenanceOptions,
 ): Promise<void> {
+  const { onProgress, ...options } = all
   const since = await retrying(catalog, options, (request) => catalog.register(request, true))
+  if (catalog instanceof Master)
+    await finishDrops(catalog, since, (copy, name) => deleteOldKeys(copy, name, options), options)
   const declared = since.definition.indexes.filter(({ name }) => catalog.declarationOf(name))
   const unbuilt = declared.filter(({ ready }) => !ready)
   const judge = records.newJudge()
   let counted: ReturnType<typeof reporter> | undefined
   const report = (): ReturnType<typeof reporter> => {
-    counted ??= reporter(catalog, catalog.layout.records, onProgress, options)
+    // A partitioned collection reports its partitions instead.
+    counted ??= reporter(catalog, catalog.layout.records, catalog instanceof Master ? undefined : onProgress, options)
     return counted
   }
+  const fillPart = async (part: Catalog, index: Index, version: Version): Promise<BuildResult> =>
+    await fill(part, index, version, judge, await report(), options)
   let failure: Error | undefined
   // An index that cannot be built does not hold up the others.
   for (const index of declared) {
     let built: BuildResult = {}
-    if (!index.ready) {
-      await deleteOldEntries(catalog, index.name, options)
-      built = await buildIndex(catalog, index, since, judge, await report(), options)
-    }
+    if (!index.ready && catalog instanceof Master) built = await buildEverywhere(catalog, index, since, fillPart, all)
+    else if (!index.ready) built = await fillPart(catalog, index, since)
     let { error, hasJudgedAll = false } = built
-    if (judge !== undefined)
-      error ??= await verifyIndex(catalog, index, since, records.reread, hasJudgedAll, report, options)
+    for (const each of judge === undefined ? [] : fieldIndexesOf(index))
+      error ??= await verifyIndex(catalog, each, since, records.reread, hasJudgedAll, report, all)
     failure ??= error
   }
   if (failure !== undefined) throw failure
   if (unbuilt.length === 0) return
-  const current = (await retrying(catalog, options, (request) => catalog.load(request()))).definition
-  const dropped = unbuilt.find((index) => currentOf(current, index) === undefined)
-  if (dropped !== undefined)
-    throw invalidArgument(
-      `the index ${dropped.name} was dropped while it was being built`,
-      'dropIndex does that, and so does a write that it cannot index from code that does not declare it; build() again names that record',
-    )
+  const { indexes } = (await retrying(catalog, options, (request) => catalog.load(request()))).definition
+  const dropped = unbuilt.find((index) => !indexes.some((each) => each.ready && isCopyOf(each, index)))
+  if (dropped !== undefined) throw wasDropped(dropped)
 }
 
-/** Compares the records with the entries, and then the entries with the records. */
+/** Builds an index or a total from the records of one collection or partition. */
+async function fill(
+  catalog: Catalog,
+  index: Index,
+  since: Version,
+  judge: Judge | undefined,
+  report: (progress: Omit<Progress, 'total'>) => void,
+  options: RequestOptions,
+): Promise<BuildResult> {
+  await deleteOldKeys(catalog, index.name, options)
+  // A record that the schema rejects is indexed as it is stored.
+  const judgeIndex: Judge | undefined =
+    judge && (async (...record) => (await judge(...record)).filter((each) => each.index !== undefined))
+  return await (index.total ? buildTotal : buildIndex)(catalog, index, since, judgeIndex, report, options)
+}
+
 export async function check(
   catalog: Catalog,
   repairs: boolean,
   judge: Judge | undefined,
   all: MaintenanceOptions,
 ): Promise<CheckResult> {
-  const { onProgress, ...options } = all
-  const { layout } = catalog
+  const { onProgress: _, ...options } = all
+  const root = catalog instanceof Copy ? catalog.master : catalog
   const since = await retrying(catalog, options, (request) =>
-    repairs && catalog.declared.length > 0 ? catalog.register(request) : catalog.load(request()),
+    repairs && root.declared.length > 0 ? root.register(request) : root.load(request()),
   )
+  const checkPart = (part: Catalog, version: Version, own: MaintenanceOptions): Promise<CheckResult> =>
+    checkRecords(part, version, repairs, judge, own)
+  if (!(root instanceof Master)) return await checkPart(root, since, all)
+  return await checkPartitions(root, catalog instanceof Copy ? catalog : undefined, since, repairs, checkPart, all)
+}
+
+/** Compares the records with the entries, then the entries with the records, and then the records with the totals. */
+async function checkRecords(
+  catalog: Catalog,
+  since: Version,
+  repairs: boolean,
+  judge: Judge | undefined,
+  { onProgress, ...options }: MaintenanceOptions,
+): Promise<CheckResult> {
+  const { layout } = catalog
   const { definition } = since
   const pass = new RecordPass(catalog, repairs, definition.indexes, judge)
+  pass.checksPartition = true
   const missorted = new MissortedFields(layout)
   pass.onEntry = (index, key, id) => missorted.add(index, key, id)
   const counts = { records: 0, entries: 0 }
-  const counter = async (phase: Progress['phase']): Promise<(items: readonly EntryOf[]) => void> => {
+  const counter = async (phase: 'records' | 'entries'): Promise<(items: readonly EntryOf[]) => void> => {
     const report = await reporter(catalog, layout[phase], onProgress, options)
     return ({ length }) => {
       counts[phase] += length
@@ -97,16 +125,28 @@ export async function check(
   )
   recordBytes /= Math.max(1, counts.records)
   const found = { missing: pass.missing, extra: 0 }
+  let groupKeys = 0
   const step = async (batch: Batch): Promise<'done'> => {
-    for (const fault of await compareEntries(catalog, batch, recordBytes, repairs)) found[fault]++
+    const totals = batch.version.definition.indexes.flatMap((index) => (index.total ? layout.prefixOf(index) : []))
+    const isEntry = ({ key }: EntryOf): boolean => !totals.some((prefix) => utf8DecodeLossy(key).startsWith(prefix))
+    const items = batch.items.filter(isEntry)
+    for (const fault of await compareEntries(catalog, { ...batch, items }, recordBytes, repairs)) found[fault]++
+    groupKeys += batch.items.length - items.length
     return 'done'
   }
   const entries = { since, range: { prefix: layout.entries }, step }
   await walk(catalog, { ...entries, onDone: await counter('entries') }, options)
+  counts.entries -= groupKeys
+  const wrong = definition.indexes.some(({ total, ready }) => total && ready) ? await wrongTotals(catalog, options) : []
   const unbuilt: string[] = []
   for (const index of definition.indexes) {
     // The raw writes may have brought back records from before a change of the schema.
     if (repairs) await retrying(catalog, options, (request) => catalog.client.del(layout.verifiedOf(index), request()))
+    if (repairs && index.total) {
+      if (!(await repairTotal(catalog, index, since, index.ready && !wrong.includes(index.name), options)))
+        unbuilt.push(index.name)
+      continue
+    }
     if (index.ready) continue
     if (repairs && pass.isComplete(index))
       await retrying(catalog, options, (next) => catalog.markReady(index, since, next))
@@ -115,7 +155,24 @@ export async function check(
   for (const { name } of catalog.declared)
     if (!definition.indexes.some((each) => each.name === name) && counts.records > 0) unbuilt.push(name)
   const invalid = [...pass.invalid, ...missorted.found].slice(0, LISTED_MAX)
-  return { ...counts, ...found, duplicates: pass.duplicates, invalid, unbuilt }
+  const totals = { wrongTotals: wrong.map((total) => ({ total })), divergedPartitions: [] }
+  return { ...counts, ...found, duplicates: pass.duplicates, invalid, unbuilt, ...totals }
+}
+
+/** Returns whether the total is ready. Raw writes may also have disturbed a build, so that starts again too. */
+async function repairTotal(
+  catalog: Catalog,
+  total: Index,
+  since: Version,
+  isExact: boolean,
+  options: RequestOptions,
+): Promise<boolean> {
+  if (isExact) {
+    await deleteAllEmptyGroups(catalog, total, since, options)
+    return true
+  }
+  await retrying(catalog, options, (request) => catalog.renew(total, since, request))
+  return (await fill(catalog, total, since, undefined, () => {}, options)).error === undefined
 }
 
 type Fault = 'missing' | 'extra'
@@ -188,22 +245,29 @@ async function findSuspects(
 /** Also deletes the entries that an interrupted call has left. */
 export async function dropIndex(catalog: Catalog, name: string, options: RequestOptions): Promise<boolean> {
   checkIndexName(name)
-  const { client, layout } = catalog
   let existed = false
   const onFound = (): void => {
     existed = true
   }
-  await retrying(catalog, options, (request) => catalog.drop(name, request, onFound))
-  await deleteOldEntries(catalog, name, options)
-  await retrying(catalog, options, (request) =>
-    client.deleteRange({ ...request(), prefix: `${layout.builds}${name}/` }),
-  )
+  const since = await retrying(catalog, options, (request) => catalog.drop(name, request, onFound))
+  if (catalog instanceof Master)
+    await finishDrops(catalog, since, (copy, each) => deleteOldKeys(copy, each, options), options)
+  await deleteOldKeys(catalog, name, options)
   return existed
 }
 
-/** Deletes the entries of the dropped indexes with this name. */
-async function deleteOldEntries(catalog: Catalog, name: string, options: RequestOptions): Promise<void> {
+/** Deletes the entries and the progress of the earlier generations with this name. */
+async function deleteOldKeys(catalog: Catalog, name: string, options: RequestOptions): Promise<void> {
   const { client, layout } = catalog
+  await retrying(catalog, options, async (request) => {
+    const keys = await Array.fromAsync(client.keys({ ...request(), prefix: `${layout.builds}${name}/` }), (key) =>
+      utf8DecodeLossy(key),
+    )
+    if (keys.length === 0) return
+    // A total whose position is deleted would count its records twice.
+    const current = (await catalog.load(request())).definition.indexes.map((index) => layout.progressOf(index))
+    for (const key of keys) if (!current.some((position) => key.startsWith(position))) await client.del(key, request())
+  })
   const prefix = `${layout.entries}${name}/`
   for (let start: string | undefined = prefix; start !== undefined;) {
     const range = { prefix, start }
@@ -220,71 +284,4 @@ async function deleteOldEntries(catalog: Catalog, name: string, options: Request
       return `${generation.slice(0, -1)}0`
     })
   }
-}
-
-export async function clear(catalog: Catalog, options: RequestOptions): Promise<number> {
-  const { client, layout } = catalog
-  const run = catalog.randomName() + catalog.randomName()
-  let attempts = 0
-  let deleted = 0
-  const step = async ({ items, version, request }: Batch): Promise<'done' | 'conflict'> => {
-    const { indexes } = version.definition
-    // Another process may have added an index since the walk began.
-    if (items.length > keysMaxFor(indexes)) return 'conflict'
-    // A delete carries its own condition, so that its key is sent and decoded once.
-    const deletes = items.map(({ key, revision }): BatchOperation => ({ op: 'delete', key, ifRevision: revision }))
-    const conditions: TxnCondition[] = []
-    const released = new Map<string, string[]>()
-    for (const { key, value } of items) {
-      const id = layout.idOf(key)
-      if (id === undefined) continue
-      const changes = entryChanges(catalog, indexes, { id }, value, undefined)
-      for (const entry of changes.deletes) deletes.push({ op: 'delete', key: entry })
-      for (const entry of changes.releases) released.set(entry, [...(released.get(entry) ?? []), id])
-    }
-    for (const [key, { value, revision }] of await readKeys(client, [...released.keys()], request)) {
-      if (value !== undefined && present(released.get(key), 'ids').includes(layout.idIn(value) ?? ''))
-        deletes.push({ op: 'delete', key, ifRevision: revision })
-      else conditions.push({ key, revision })
-    }
-    // With the key, a retry after a lost reply learns that these records were deleted.
-    const idempotencyKey = `${run}-${attempts++}`
-    if (await catalog.commit(version, conditions, deletes, { ...request(), idempotencyKey })) {
-      deleted += items.length
-      return 'done'
-    }
-    const id = items.length === 1 ? layout.idOf(present(items[0], 'a record').key) : undefined
-    if (id === undefined) return 'conflict'
-    // An ordinary write takes its turn among the record's other writers.
-    const write = { id, kind: 'del', next: () => undefined, ttl: undefined, keepsTtl: false } as const
-    if ((await writeAlone(catalog, write, request())).existed) deleted++
-    return 'done'
-  }
-  const since = await retrying(catalog, options, (request) => catalog.load(request()))
-  const weigh = ({ value }: EntryOf, { indexes }: Definition): number => {
-    const record = parseRecord(value)
-    return indexes.reduce((sum, index) => sum + layout.keysOf(index, '', record).length, 1)
-  }
-  await walk(
-    catalog,
-    { since, range: layout.allRecords, keysMax: keysMaxFor(since.definition.indexes), weigh, step },
-    options,
-  )
-  return deleted
-}
-
-function keysMaxFor(indexes: readonly Index[]): number {
-  return Math.floor((LIMITS.batchOpsMax - 1) / (1 + indexes.length))
-}
-
-/** Counts the keys under the prefix, if there is a listener. */
-export async function reporter(
-  catalog: Catalog,
-  prefix: string,
-  onProgress: MaintenanceOptions['onProgress'],
-  options: RequestOptions,
-): Promise<(progress: Omit<Progress, 'total'>) => void> {
-  if (onProgress === undefined) return () => {}
-  const total = await retrying(catalog, options, (request) => catalog.client.count({ ...request(), prefix }))
-  return (progress) => onProgress({ ...progress, total: Math.max(total, progress.done) })
 }

@@ -7,15 +7,9 @@ import { isPromise, LIMITS, present } from '../../base/index.ts'
 import { invalidArgument, keyText, txScopeOf } from '../../client/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
 import { isTooLarge } from './batches.ts'
-import {
-  type Catalog,
-  checkIndexName,
-  currentOf,
-  type Declaration,
-  type Definition,
-  isSameIndex,
-} from './definition.ts'
-import type { Index } from './layout.ts'
+import { checkIndexName, type Declaration, isSameIndex } from './declarations.ts'
+import { type Catalog, currentOf, type Definition } from './definition.ts'
+import { type Index, type Layout, titleOf } from './layout.ts'
 import {
   boundsOf,
   comesFirst,
@@ -34,18 +28,22 @@ import { type EntryPage, type EntryRange, fetchEntries, rangeOfEntry, type Sourc
 import type { Page, StoredRecord } from './types.ts'
 import { isUntypedTime, Probe, rangeOfTerms } from './untyped-fields.ts'
 
-const LIMIT_DEFAULT = 100
+export const LIMIT_DEFAULT = 100
 const ROUND_ENTRIES_MAX = LIMITS.lookupEntriesMax
 /** This many of the largest records fit in one response, and use little of a transaction's limits. */
 const SMALL_ROUND_ENTRIES = 50
 
-export interface Reader<Value> {
+/** A collection or a partition in a source. */
+export interface Place {
   readonly catalog: Catalog
   readonly source: Source
-  readonly decode: Decode<Value>
-  readonly hasSchema: boolean
   /** Its results are text, and it shares its thread with a store, so it neither keeps nor parses much JSON at once. */
   readonly isText?: boolean
+}
+
+export interface Reader<Value> extends Place {
+  readonly decode: Decode<Value>
+  readonly hasSchema: boolean
 }
 
 const COUNT_FIELDS = ['index', 'where', 'from', 'to', 'startsWith', 'reverse', 'onInvalid']
@@ -55,7 +53,7 @@ export const QUERY_FIELDS = {
   list: [...COUNT_FIELDS, 'limit', 'cursor'],
 }
 
-interface Match {
+export interface Match {
   readonly key: string
   readonly id: string
   readonly bytes: Uint8Array
@@ -66,14 +64,15 @@ interface Match {
 /** A page before its records are decoded. */
 interface Matches {
   readonly matches: readonly Match[]
+  readonly index?: Index
   readonly cursor?: string
 }
 
 const TURN_BYTES_MAX = 256 * 1024
-const INDEX_CHANGED = Symbol('index changed')
+export const INDEX_CHANGED = Symbol('index changed')
 
 /** Returns a function to call before parsing a record. It returns a pause whenever other work is due. */
-function pacerOf({ catalog, isText }: Reader<unknown>): (record: Uint8Array) => Promise<void> | undefined {
+function pacerOf({ catalog, isText }: Place): (record: Uint8Array) => Promise<void> | undefined {
   let bytes = 0
   return ({ length }) => {
     bytes += length
@@ -154,12 +153,12 @@ export async function count(reader: Reader<unknown>, query: Query): Promise<numb
   return total
 }
 
-function toLimit(limit: number | undefined, fallback: number): number {
+export function toLimit(limit: number | undefined, fallback: number): number {
   if (limit === undefined || (Number.isSafeInteger(limit) && limit >= 1)) return limit ?? fallback
   throw invalidArgument('limit must be a positive integer')
 }
 
-async function readPage(reader: Reader<unknown>, query: Query): Promise<Matches> {
+export async function readPage(reader: Place, query: Query): Promise<Matches> {
   const { catalog, source } = reader
   const { layout } = catalog
   const limit = toLimit(query.limit, LIMIT_DEFAULT)
@@ -189,26 +188,26 @@ async function readPage(reader: Reader<unknown>, query: Query): Promise<Matches>
       isFinal,
     }
   }
-  const page = await withIndex(reader, query.index, prepare, async (index, prepared) => {
+  const page = await withReady(reader, 'index', query.index, prepare, async (index, prepared) => {
     let { range } = prepared
     const read = (terms: readonly Term[]): ReturnType<typeof readMatches> => {
       if (!prepared.isFinal) range = rangeOfTerms(catalog, index, query, terms)
       return readMatches(reader, index, range, wanted)
     }
     const matches = await readChecked(reader, index, prepared.terms, () => true, read)
-    return matches === INDEX_CHANGED ? matches : toPage(matches, layout.prefixOf(index), range)
+    return matches === INDEX_CHANGED ? matches : { ...toPage(matches, layout.prefixOf(index), range), index }
   })
   return page ?? { matches: [] }
 }
 
 /** Converts the times of a query, runs it, and rejects it if one of the checked values cannot be compared. */
-async function readChecked(
-  { catalog, source }: Reader<unknown>,
+export async function readChecked<Found extends { readonly key: string }>(
+  { catalog, source }: Place,
   index: Index,
   given: readonly Term[],
   isChecked: (term: Term) => boolean,
-  read: (terms: readonly Term[]) => Promise<Match[] | typeof INDEX_CHANGED>,
-): Promise<Match[] | typeof INDEX_CHANGED> {
+  read: (terms: readonly Term[]) => Promise<Found[] | typeof INDEX_CHANGED>,
+): Promise<Found[] | typeof INDEX_CHANGED> {
   if (given.every(({ isTyped }) => isTyped)) return await read(given)
   const probe = new Probe(catalog, index, source)
   const terms = await probe.convert(given)
@@ -231,14 +230,14 @@ export async function find<Value>(
   }
   // Most finds that have no match test whether a value is free, and must not pay for a probe.
   const [match] =
-    (await withIndex(reader, name, prepare, (index, given) =>
+    (await withReady(reader, 'index', name, prepare, (index, given) =>
       readChecked(reader, index, given, isUntypedTime, (terms) => readUnique(reader, index, terms)),
     )) ?? []
   return match && { id: match.id, value: await reader.decode(match.id, match.bytes, match.json) }
 }
 
 async function readUnique(
-  reader: Reader<unknown>,
+  reader: Place,
   index: Index,
   terms: readonly Term[],
 ): Promise<Match[] | typeof INDEX_CHANGED> {
@@ -257,9 +256,10 @@ async function readUnique(
   }
 }
 
-/** Validates a query with `prepare`, and runs it on the ready index. Returns undefined if there are no records yet. */
-async function withIndex<Prepared, Result>(
-  { catalog, source }: Reader<unknown>,
+/** Validates a query with `prepare`, and runs it on the ready index or total. Returns undefined if there are no records yet. */
+export async function withReady<Prepared, Result>(
+  { catalog, source }: Place,
+  kind: 'index' | 'total',
   name: string,
   prepare: (declaration: Declaration) => Prepared,
   run: (index: Index, prepared: Prepared) => Promise<Result | typeof INDEX_CHANGED>,
@@ -267,32 +267,38 @@ async function withIndex<Prepared, Result>(
   checkIndexName(name)
   const { layout } = catalog
   const declared = catalog.declarationOf(name)
-  const prepared = declared && prepare(declared)
+  const prepareKind = (declaration: Declaration): Prepared => {
+    if (!declaration.total === (kind === 'index')) return prepare(declaration)
+    const hint = declaration.total ? 'read it with groups or total' : 'read it with list, scan, count or find'
+    throw invalidArgument(`${titleOf(declaration)} of ${layout.title} is no ${kind}`, hint)
+  }
+  const prepared = declared && prepareKind(declared)
   const named = ({ indexes }: Definition): Index | undefined => indexes.find((each) => each.name === name)
   const read = async (): Promise<Index | undefined> =>
     named(catalog.decode((await source.getMany([layout.definition]))[0]))
   let index = named(catalog.latest)
   if (!index?.ready || declared === undefined || !isSameIndex(declared, index)) index = await read()
   for (; ; index = await read()) {
-    if (index === undefined && declared === undefined)
-      throw invalidArgument(`the collection ${layout.name} has no index ${name}`)
+    const known = declared ?? index ?? (await catalog.inherited(name, source.options ?? {}))
+    if (known === undefined) throw invalidArgument(`${layout.title} has no ${kind} ${name}`)
     if (!index?.ready) {
+      prepareKind(known)
       let isEmpty = true
       for await (const _ of source.scan({ ...layout.allRecords, limit: 1 })) isEmpty = false
       if (isEmpty) return undefined
       // The first write may have just stored the index.
       index = await read()
-      if (!index?.ready) throw notReady(layout.name, name)
+      if (!index?.ready) throw notReady(layout, known)
     }
     catalog.checkDeclaration(index)
-    const result = await run(index, prepared ?? prepare(index))
+    const result = await run(index, prepared ?? prepareKind(index))
     if (result !== INDEX_CHANGED) return result
   }
 }
 
 /** Reads until it has `wanted` confirmed entries, or reaches the end of the range. */
 async function readMatches(
-  reader: Reader<unknown>,
+  reader: Place,
   index: Index,
   range: Range,
   wanted: number,
@@ -322,7 +328,7 @@ async function readMatches(
 
 /** Returns the entries that their records confirm, unless the index has changed. */
 async function confirm(
-  reader: Reader<unknown>,
+  reader: Place,
   index: Index,
   { entries, definition }: Omit<EntryPage, 'rest'>,
   range?: Range,
@@ -351,14 +357,15 @@ async function confirm(
   return matches
 }
 
-function notReady(collection: string, index: string): FlotillaError {
+function notReady({ title, details, partition }: Layout, index: Declaration): FlotillaError {
+  const remedy = partition === undefined ? 'call build() and wait for it' : 'call build(), or after a restore rebuild()'
   return new FlotillaError({
     code: 'INVALID_ARGUMENT',
     reason: 'index-not-ready',
-    message: `the index ${index} of the collection ${collection} has not been built; call build() and wait for it`,
+    message: `${titleOf(index)} of ${title} has not been built; ${remedy}`,
     hint: 'without JavaScript, flotilla collection add-index builds an index, and flotilla collection rebuild completes one',
     outcome: 'none',
     retryable: false,
-    details: { collection, index },
+    details: { ...details, index: index.name },
   })
 }

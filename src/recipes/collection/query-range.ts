@@ -1,9 +1,11 @@
 /** Validates a query, and turns it into a range of keys. A cursor is a position in that range. */
 import { bytesToLatin1, isDate, utf8Decode, utf8Encode } from '../../base/index.ts'
 import { base64, bytesOf, invalidArgument } from '../../client/index.ts'
-import type { Catalog, Declaration } from './definition.ts'
+import type { Declaration } from './declarations.ts'
+import type { Catalog } from './definition.ts'
 import { FIELD_TYPES } from './field-types.ts'
-import { encodeField, encodeTyped, kindOf, typeOfField } from './layout.ts'
+import { startOfPeriod } from './groups.ts'
+import { encodeField, encodeTyped, kindOf, NULL_PART, titleOf, typeOfField } from './layout.ts'
 
 const CHECKSUM_CHARS = 7
 const SHOWN_CHARS_MAX = 50
@@ -100,7 +102,9 @@ export function indexRange(
   }
   const [fixed, ...bounds] = keysOf(terms)
   const [from, to] = bounds.map((bound) => (bound && terms.at(-1)?.isTyped === false ? startOfTime(bound) : bound))
-  return toRange(catalog, query, [index.name, ...index.fields], [fixed, from, to], keysOf(named))
+  // The group of null lies within no bounds.
+  const start = from ?? (index.total && to && 'b')
+  return toRange(catalog, query, [index.name, ...index.fields], [fixed, start, to], keysOf(named))
 }
 
 function startOf({ startsWith, from, to }: Query): string | undefined {
@@ -119,7 +123,7 @@ function toRange(
   named: Keys,
 ): Range {
   if (typeof reverse !== 'boolean') throw invalidArgument('reverse must be true or false')
-  const identity = JSON.stringify([bytesToLatin1(scope.namespace), layout.name, order, ...named, reverse])
+  const identity = JSON.stringify([bytesToLatin1(scope.namespace), layout.path, order, ...named, reverse])
   const range = { fixed, from, to, reverse, identity }
   return { ...range, after: cursor === undefined || cursor === null ? undefined : positionOf(cursor, range) }
 }
@@ -195,18 +199,18 @@ export function boundsOf(base: string, { fixed, from, to, after, reverse }: Rang
 
 /** `where` must have the first fields of the index. */
 export function whereTerms(index: Declaration, where: unknown): Term[] {
-  const { name, fields } = index
+  const { fields } = index
   if (typeof where !== 'object' || where === null || Array.isArray(where) || Symbol.iterator in where || isDate(where))
     throw invalidArgument(`the fields to match must be an object, such as { ${JSON.stringify(fields[0])}: value }`)
   const given = Object.keys(where)
   const unknown = given.find((field) => !fields.includes(field))
   if (unknown !== undefined)
     throw invalidArgument(
-      `the index ${name} has no field ${JSON.stringify(unknown.slice(0, SHOWN_CHARS_MAX))}; it has ${fields.join(', ')}`,
+      `${titleOf(index)} has no field ${JSON.stringify(unknown.slice(0, SHOWN_CHARS_MAX))}; it has ${fields.join(', ') || 'none'}`,
     )
   return fields.slice(0, given.length).map((field, position) => {
     if (given.includes(field)) return toTerm(index, 'where', position, (where as Record<string, unknown>)[field])
-    throw invalidArgument(`where must have the first fields of the index ${name}, but skips ${field}`)
+    throw invalidArgument(`where must have the first fields of ${titleOf(index)}, but skips ${field}`)
   })
 }
 
@@ -215,6 +219,8 @@ function toTerm(index: Declaration, name: Term['name'], position: number, given:
   const field = String(index.fields[position])
   const type = typeOfField(index, field)
   const subject = name === 'where' ? field : name
+  if (given === null && index.total && name === 'where')
+    return { name, position, isTyped: true, value: null, part: NULL_PART }
   if (typeof given === 'bigint' && String(Number(given)) !== String(given))
     throw invalidArgument(
       `${subject} has more digits than an index can hold`,
@@ -225,11 +231,16 @@ function toTerm(index: Declaration, name: Term['name'], position: number, given:
   const value = typeof given === 'bigint' ? Number(given) : given
   const isUntypedDate = type === undefined && isDate(value) && !Number.isNaN(value.getTime())
   const part = isUntypedDate ? encodeDate(value, name, index) : encodeTyped(value, type, index)
+  if (part !== undefined && (startOfPeriod(index, field, value) ?? part) !== part)
+    throw invalidArgument(
+      `${subject} must be the start of ${index.total?.per?.[field] === 'hour' ? 'an' : 'a'} ${index.total?.per?.[field]} in UTC, by which ${titleOf(index)} groups`,
+      'for a part of a period, scan an index, or declare a total with a shorter period',
+    )
   if (part !== undefined) return { name, position, isTyped: type !== undefined, value, part }
   if (type === undefined)
     throw invalidArgument(`${subject} must be a string, a number, a boolean or a Date, not ${kindOf(value, type)}`)
   throw invalidArgument(
-    `the field ${field} of the index ${index.name} has the type ${type}, so ${name === 'where' ? 'its value' : name} ` +
+    `the field ${field} of ${titleOf(index)} has the type ${type}, so ${name === 'where' ? 'its value' : name} ` +
       `must be ${FIELD_TYPES[type]}, not ${kindOf(value, type)}`,
   )
 }

@@ -22,17 +22,21 @@ const JSON_CODEC = jsonCodec(undefined)
 
 export class Records<Value, Input> {
   readonly hasSchema: boolean
+  readonly decode: Decode<Value>
   readonly #layout: Layout
+  readonly #schema: Schema<Value, Input> | undefined
   readonly #codec: Codec<Value, Input>
 
   constructor(layout: Layout, schema?: Schema<Value, Input>) {
     this.#layout = layout
     this.#codec = jsonCodec(schema)
+    this.#schema = schema
     this.hasSchema = schema !== undefined
+    this.decode = this.#decode.bind(this)
   }
 
   /** `json` is the parsed record, if the caller has it. Throws INVALID_VALUE with the reason `invalid-record`. */
-  readonly decode: Decode<Value> = (id, bytes, json) => {
+  #decode(id: string, bytes: Uint8Array, json?: unknown): Value | Promise<Value> {
     if (json !== undefined && !this.hasSchema) return json as Value
     try {
       const value = this.#codec.decode(bytes, this.#layout.records + id)
@@ -40,6 +44,11 @@ export class Records<Value, Input> {
     } catch (error) {
       throw this.#unreadable(id, error)
     }
+  }
+
+  /** The same conversions for a partition. */
+  in(layout: Layout): Records<Value, Input> {
+    return layout === this.#layout ? this : new Records(layout, this.#schema)
   }
 
   /** Encodes the value at once, because the caller may go on to change it. */
@@ -160,7 +169,7 @@ export class Records<Value, Input> {
     if (!(error instanceof FlotillaError) || error.code !== 'INVALID_VALUE') return error
     const hint =
       "correct it with migrate or put, or delete it with del; list, scan, count and watch take onInvalid: 'skip'"
-    const details = { collection: this.#layout.name, ids: [id] }
+    const details = { ...this.#layout.details, ids: [id] }
     const value = { ...error, message: error.message, reason: 'invalid-record', hint, details } as const
     return new FlotillaError(value, { cause: error.cause })
   }

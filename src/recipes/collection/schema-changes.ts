@@ -16,10 +16,11 @@ import { indexFailed, LISTED_MAX } from './backfill.ts'
 import { type Batch, retrying, walk } from './batches.ts'
 import type { Catalog, Version } from './definition.ts'
 import type { Index } from './layout.ts'
+import { Master, sumOverParts } from './partitions.ts'
 import { fieldOf, parseRecord } from './record-json.ts'
 import type { Reread } from './records.ts'
 import { withField } from './schema-forms.ts'
-import type { InvalidRecord, Progress } from './types.ts'
+import type { InvalidRecord, MaintenanceOptions, Progress } from './types.ts'
 
 const SAMPLES = 3
 
@@ -34,20 +35,19 @@ export async function verifyIndex(
   reread: Reread,
   hasJudgedAll: boolean,
   reporter: () => Promise<(progress: Omit<Progress, 'total'>) => void>,
-  options: RequestOptions,
+  all: MaintenanceOptions,
 ): Promise<FlotillaError | undefined> {
+  const { onProgress: _, ...options } = all
   const { client, layout } = catalog
-  const kinds = await normalisations(
-    await retrying(catalog, options, (request) => samplesOf(catalog, index, request)),
-    index,
-    reread,
-  )
+  const samples: unknown[] = []
+  for await (const part of catalog instanceof Master ? catalog.listPatiently(options) : [catalog])
+    if (samples.push(...(await retrying(part, options, (request) => samplesOf(part, index, request)))) >= SAMPLES) break
+  const kinds = await normalisations(samples, index, reread)
   if (kinds.size === 0) return undefined
   const key = layout.verifiedOf(index)
   const stored = parseRecord(await retrying(catalog, options, (request) => client.get(key, request())))
   const verified = new Set<unknown>(Array.isArray(stored) ? stored : [])
   if (kinds.isSubsetOf(verified)) return undefined
-  const invalid: InvalidRecord[] = []
   const report = await reporter()
   let done = 0
   const isMisread = async (record: unknown, fields: readonly string[]): Promise<boolean> => {
@@ -55,21 +55,28 @@ export async function verifyIndex(
       if (!isTime(fieldOf(record, field)) && (await reread(record, { ...index, fields: [field] })).problem) return true
     return false
   }
-  const step = async ({ items }: Batch): Promise<'done' | 'stop'> => {
-    for (const item of items) {
-      const record = parseRecord(item.value)
-      const { problem } = await reread(record, index)
-      if (problem !== undefined && (await isMisread(record, index.fields)))
-        invalid.push({ index: index.name, id: layout.shownIdOf(item.key), message: problem })
-      if (invalid.length === LISTED_MAX) return 'stop'
+  let error: FlotillaError | undefined
+  const verify = async (part: Catalog): Promise<number> => {
+    const invalid: InvalidRecord[] = []
+    const step = async ({ items }: Batch): Promise<'done' | 'stop'> => {
+      for (const item of items) {
+        const record = parseRecord(item.value)
+        const { problem } = await reread(record, index)
+        if (problem !== undefined && (await isMisread(record, index.fields)))
+          invalid.push({ index: index.name, id: part.layout.shownIdOf(item.key), message: problem })
+        if (invalid.length === LISTED_MAX) return 'stop'
+      }
+      done += items.length
+      report({ phase: 'records', index: index.name, done })
+      return 'done'
     }
-    done += items.length
-    report({ phase: 'records', index: index.name, done })
-    return 'done'
+    if (error === undefined) await walk(part, { since, range: part.layout.allRecords, step }, options)
+    if (invalid.length > 0)
+      error ??= indexFailed(part.layout, index, 'does not match the schema', { duplicates: [], invalid })
+    return invalid.length
   }
-  if (!hasJudgedAll) await walk(catalog, { since, range: layout.allRecords, step }, options)
-  if (invalid.length > 0)
-    return indexFailed(layout.name, index, 'does not match the schema', { duplicates: [], invalid })
+  if (!hasJudgedAll) await sumOverParts(catalog, all, verify)
+  if (error !== undefined) return error
   try {
     await client.put(key, JSON.stringify([...verified.union(kinds)]), options)
   } catch (error) {

@@ -1,11 +1,14 @@
 /** What a query reads from: a client, a snapshot or a transaction, in the namespace of the collection's client. */
-import { bytesToLatin1, latin1ToBytes, utf8Decode } from '../../base/index.ts'
+import { bytesToLatin1, LIMITS, latin1ToBytes, rangeContains, utf8Decode } from '../../base/index.ts'
 import {
   type Bytes,
   type Client,
+  type EntryOf,
   isPrintableAscii,
+  KeyPrefix,
   type LookUp,
   type ReadOptions,
+  type RequestOptions,
   type Snapshot,
   snapshotScopeOf,
   type Tx,
@@ -19,6 +22,8 @@ import type { Catalog } from './definition.ts'
 const LOOKUP_KEY_BYTES_MAX = 2_500
 
 export interface Source extends Pick<Tx, 'getMany' | 'scan'> {
+  /** Absent in a transaction and a snapshot. */
+  readonly options?: ReadOptions
   readonly countKeys?: Client['count']
   /** Absent in a transaction, which must merge its own writes, and record what it reads. */
   readonly lookUp?: LookUp
@@ -32,6 +37,10 @@ export interface EntryRange {
   readonly reverse: boolean
   readonly limit: number
 }
+
+export type Row = Pick<EntryOf, 'key' | 'value' | 'expiresIn'>
+
+type Bounds = Pick<EntryRange, 'prefix' | 'start' | 'end'>
 
 export interface EntryPage {
   /** Omits those that cannot name a record. */
@@ -56,6 +65,7 @@ export function sourceOf(
   const options = { signal, timeout, traceparent, consistency } as ReadOptions
   toCallOptions('get', options)
   return {
+    options,
     getMany: (keys) => client.getMany(keys, options),
     scan: (range) => client.scan({ ...options, ...range }),
     countKeys: (range) => client.count({ ...options, ...range }),
@@ -68,6 +78,49 @@ export function snapshotSource({ scope: { namespace } }: Catalog, root: Snapshot
   const { getMany, scan } = namespace.length === 0 ? root : root.namespace(namespace)
   const lookUp = snapshotScopeOf(root)?.lookUp
   return { getMany, scan, ...(lookUp && { lookUp }) }
+}
+
+/** Reads a range with one request. Returns undefined unless that gave it from one instant, up to the limit. */
+export async function scanAtOnce(
+  { scope }: Catalog,
+  range: Bounds & Partial<EntryRange>,
+  options: RequestOptions,
+): Promise<Row[] | undefined> {
+  const namespace = new KeyPrefix(scope.namespace)
+  return (await scope.scanAtOnce(namespace.range({ ...toRequest(options), ...range })))?.map(namespace.strip)
+}
+
+/** A snapshot of a range, with its `scan`. */
+export async function openSnapshot({ client }: Catalog, range: Bounds, options: RequestOptions) {
+  const snapshot = await client.snapshot({ ...toRequest(options), ...range })
+  return {
+    scan: (part: Bounds): AsyncIterable<Row> => snapshot.scan({ ...toRequest(options), ...part }),
+    // A snapshot that cannot be closed expires.
+    close: () => snapshot.close().catch(() => {}),
+  }
+}
+
+/** Lets `work` scan parts of a range at one instant. A small range needs no snapshot. */
+export async function atOneInstant<Result>(
+  catalog: Catalog,
+  range: Bounds,
+  options: RequestOptions,
+  work: (scan: (part: Bounds) => AsyncIterable<Row> | Row[]) => Promise<Result>,
+): Promise<Result> {
+  const limit = LIMITS.scanPageItemsMax
+  const rows = await scanAtOnce(catalog, { ...range, limit }, options)
+  if (rows !== undefined && rows.length < limit)
+    return await work((part) => {
+      const bounds = toRange(part)
+      return rows.filter(({ key }) => rangeContains(bounds, bytesToLatin1(key)))
+    })
+  const { scan, close } = await openSnapshot(catalog, range, options)
+  return await work(scan).finally(close)
+}
+
+/** Omits `consistency`, which only some calls take. */
+export function toRequest({ signal, timeout, traceparent }: RequestOptions): RequestOptions {
+  return { signal, timeout, traceparent } as RequestOptions
 }
 
 /** Reads entries, and then their records together with the definition. */

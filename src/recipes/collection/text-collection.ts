@@ -1,6 +1,7 @@
 /** A collection whose records are JSON text that passes through unchanged, for the gateway and the CLI. */
 import { type Client, invalidArgument, type ReadOptions, type RequestOptions } from '../../client/index.ts'
-import { putMany } from './bulk.ts'
+import { writeMany } from './bulk.ts'
+import { toDeclared } from './declarations.ts'
 import { Catalog } from './definition.ts'
 import { count, find, list, type Reader, scan } from './queries.ts'
 import type { Query } from './query-range.ts'
@@ -22,7 +23,7 @@ export class TextCollection {
   readonly #decode: Decode<string>
 
   constructor(client: Client, name: string) {
-    this.#catalog = new Catalog(client, name, {})
+    this.#catalog = new Catalog(client, name, toDeclared({}))
     const { decode } = new Records(this.#catalog.layout)
     this.#decode = (id, bytes, json) => {
       // Throws unless the record is JSON.
@@ -53,11 +54,11 @@ export class TextCollection {
     return this.#write('del', id, () => undefined, options)
   }
 
-  putMany(
+  async putMany(
     records: Iterable<readonly [string, string]> | AsyncIterable<readonly [string, string]>,
     options: MaintenanceOptions & RecordTtl = {},
   ): Promise<number> {
-    return putMany(this.#catalog, records, encode, options)
+    return (await writeMany(this.#catalog, 'putMany', records, encode, options)).written
   }
 
   async find(index: string, fields: unknown, options: ReadOptions = {}): Promise<StoredRecord<string> | undefined> {

@@ -94,19 +94,48 @@ export type IndexDefinitions<Value = unknown> = {
 /** The constraint on the type of a collection's `indexes`. */
 export type AnyIndexes = { readonly [name: string]: { readonly fields: readonly string[]; readonly unique?: boolean } }
 
-export interface CollectionOptions<Value, Indexes, Input> {
+/** A period in UTC. */
+export type Period = 'hour' | 'day' | 'month'
+
+/** The count and the sums of each group of records. */
+export interface TotalDefinition<Value = unknown> {
+  /** The records of a group agree in these fields. A missing one counts as `null`. Without any, there is one group. */
+  readonly by: readonly FieldPath<Value>[]
+  /** Declares fields of `by` as times, and groups them by the start of their period. */
+  readonly per?: { readonly [field: string]: Period }
+  /** Up to nine fields that hold safe integers. A missing or `null` one counts as 0. */
+  readonly sum?: readonly FieldPath<Value, [], number>[]
+  /** The types of other fields of `by`, as in an index. */
+  readonly types?: { readonly [field: string]: FieldType }
+}
+
+export type TotalDefinitions<Value = unknown> = { readonly [name: string]: TotalDefinition<Value> }
+
+/** The constraint on the type of a collection's `totals`. */
+export type AnyTotals = {
+  readonly [name: string]: { readonly by: readonly string[]; readonly sum?: readonly string[] }
+}
+
+/** Names a partition: a non-empty string, or a safe integer, which stands for its decimal text. */
+export type PartitionValue = string | number
+
+export interface CollectionOptions<Value, Indexes, Input, Totals = TotalDefinitions<Input>, PartitionBy = string> {
   /** A Standard Schema validator, which checks writes and reads as in `Client.json`. */
   readonly schema?: Schema<Value, Input>
   readonly indexes?: Indexes & IndexDefinitions<NotInferred<Input>>
+  /** Their names must differ from those of the indexes. A collection with totals rejects TTLs. */
+  readonly totals?: Totals & TotalDefinitions<NotInferred<Input>>
+  /** The field that names each record's partition. Ids, indexes and totals are then local to a partition. */
+  readonly partitionBy?: PartitionBy & FieldPath<NotInferred<Input>, [], PartitionValue>
 }
 
 /** Only the schema determines the type of the records. `NoInfer` would require TypeScript 5.4. */
 type NotInferred<Type> = [Type][Type extends unknown ? 0 : never]
 
-type AnyFields<Value> = { readonly [Path in FieldPath<Value> & string]?: FieldAt<Value, Path> }
+type AnyFields<Value, Null = never> = { readonly [Path in FieldPath<Value> & string]?: FieldAt<Value, Path> | Null }
 
-type Exactly<Value, Fixed extends string, Others extends string> = {
-  readonly [Path in Fixed]: FieldAt<Value, Path>
+type Exactly<Value, Fixed extends string, Others extends string, Null = never> = {
+  readonly [Path in Fixed]: FieldAt<Value, Path> | Null
 } & { readonly [Path in Others]?: never }
 
 type Bounds<Field> = {
@@ -116,16 +145,21 @@ type Bounds<Field> = {
 }
 
 /** One alternative for each number of fields that `where` can fix. */
-type Selection<Value, Fields extends readonly string[], Fixed extends string = never> = number extends Fields['length']
-  ? { readonly where?: AnyFields<Value> } & Bounds<FieldValue>
+type Selection<
+  Value,
+  Fields extends readonly string[],
+  Fixed extends string = never,
+  Null = never,
+> = number extends Fields['length']
+  ? { readonly where?: AnyFields<Value, Null> } & Bounds<FieldValue>
   : Fields extends readonly [infer Next extends string, ...infer Rest extends readonly string[]]
     ?
         | (([Fixed] extends [never]
             ? { readonly where?: Exactly<Value, never, Fields[number]> }
-            : { readonly where: Exactly<Value, Fixed, Fields[number]> }) &
+            : { readonly where: Exactly<Value, Fixed, Fields[number], Null> }) &
             Bounds<FieldAt<Value, Next>>)
-        | Selection<Value, Rest, Fixed | Next>
-    : { readonly where: Exactly<Value, Fixed, never> } & Bounds<never>
+        | Selection<Value, Rest, Fixed | Next, Null>
+    : { readonly where: Exactly<Value, Fixed, never, Null> } & Bounds<never>
 
 /**
  * `where` fixes the first fields of the index. `from` (inclusive) and `to` (exclusive), or `startsWith`, bound the next
@@ -164,6 +198,57 @@ export type ListQuery<Value = unknown, Indexes extends AnyIndexes = IndexDefinit
   readonly cursor?: string | null | undefined
 }
 
+/** Selects the records to delete. It must have `where`, `from`, `to` or `startsWith`. */
+export type DeleteQuery<Value = unknown, Indexes extends AnyIndexes = IndexDefinitions<Value>> = CountQuery<
+  Value,
+  Indexes
+> & { readonly reverse?: never; readonly onInvalid?: never }
+
+/** `where` fixes the first fields of `by`, and the bounds apply to the next one. A time must be the start of its period. */
+export type TotalQuery<
+  Value = unknown,
+  Total extends AnyTotals[string] = TotalDefinition<Value>,
+> = Total['by'] extends readonly []
+  ? { readonly where?: never } & Bounds<never>
+  : Selection<Value, Total['by'], never, null>
+
+export type GroupsQuery<Value = unknown, Total extends AnyTotals[string] = TotalDefinition<Value>> = TotalQuery<
+  Value,
+  Total
+> &
+  Pick<ListQuery, 'reverse' | 'limit' | 'cursor'>
+
+export interface Sums<Total extends AnyTotals[string] = TotalDefinition> {
+  readonly count: number
+  readonly sum: { readonly [Field in 'sum' extends keyof Total ? NonNullable<Total['sum']>[number] : never]: number }
+}
+
+/** A time is ISO text. */
+type GroupValue<Field> = Field extends Date | WrappedTime ? string : Field extends WrappedNumber ? number : Field
+
+export interface Group<Value = unknown, Total extends AnyTotals[string] = TotalDefinition<Value>> extends Sums<Total> {
+  readonly group: { readonly [Field in Total['by'][number]]: GroupValue<At<Value, Field>> | null }
+}
+
+export interface GroupPage<Value = unknown, Total extends AnyTotals[string] = TotalDefinition<Value>> {
+  /** In the order of their fields. Groups without records are omitted. */
+  readonly items: Group<Value, Total>[]
+  /** Absent on the last page. It is safe in a URL. */
+  readonly cursor?: string
+}
+
+export interface CreateManyResult {
+  readonly created: number
+  /** The records whose id already existed, or came earlier in the same call. */
+  readonly existing: number
+}
+
+/** What a whole partitioned collection adds to its items and events. */
+export type InPartition<PartitionBy> = [PartitionBy] extends [string] ? { readonly partition: string } : unknown
+
+/** The type of `this` for the methods that a whole partitioned collection lacks. */
+export type Unpartitioned<PartitionBy> = [PartitionBy] extends [string] ? 'the result of partition(value)' : unknown
+
 export type UniqueIndexName<Indexes extends AnyIndexes> = {
   [Name in keyof Indexes & string]: 'unique' extends keyof Indexes[Name]
     ? true extends Indexes[Name]['unique']
@@ -200,7 +285,12 @@ export interface RecordWriteOptions extends RequestOptions {
 }
 
 /** A collection in a snapshot. See `Collection` for the methods. */
-export interface CollectionReader<Value, Indexes extends AnyIndexes = IndexDefinitions<Value>, Input = Value> {
+export interface CollectionReader<
+  Value,
+  Indexes extends AnyIndexes = IndexDefinitions<Value>,
+  Input = Value,
+  Totals extends AnyTotals = TotalDefinitions<Input>,
+> {
   get(id: string): Promise<Value | undefined>
   getMany(ids: readonly string[]): Promise<(Value | undefined)[]>
   find<Name extends UniqueIndexName<Indexes>>(
@@ -210,15 +300,50 @@ export interface CollectionReader<Value, Indexes extends AnyIndexes = IndexDefin
   list(query?: ListQuery<Input, Indexes>): Promise<Page<Value>>
   scan(query?: ScanQuery<Input, Indexes>): AsyncIterable<StoredRecord<Value>>
   count(query?: CountQuery<Input, Indexes>): Promise<number>
+  groups<Name extends keyof Totals & string>(
+    name: Name,
+    query?: GroupsQuery<Input, Totals[Name]>,
+  ): Promise<GroupPage<Input, Totals[Name]>>
+  total<Name extends keyof Totals & string>(
+    name: Name,
+    query?: TotalQuery<Input, Totals[Name]>,
+  ): Promise<Sums<Totals[Name]>>
 }
 
 /** A collection in a transaction. Await each call. One that rejects has buffered nothing. */
-export interface CollectionTx<Value, Indexes extends AnyIndexes = IndexDefinitions<Value>, Input = Value>
-  extends CollectionReader<Value, Indexes, Input> {
+export interface CollectionTx<
+  Value,
+  Indexes extends AnyIndexes = IndexDefinitions<Value>,
+  Input = Value,
+  Totals extends AnyTotals = TotalDefinitions<Input>,
+> extends CollectionReader<Value, Indexes, Input, Totals> {
   create(id: string, value: Input, options?: RecordTtl): Promise<void>
   put(id: string, value: Input, options?: RecordTtl): Promise<void>
   update(id: string, change: (old: Value) => Input, options?: RecordTtl): Promise<Value | undefined>
   del(id: string): Promise<boolean>
+}
+
+/** A whole partitioned collection in a snapshot. */
+export interface PartitionedReader<
+  Value,
+  Indexes extends AnyIndexes = IndexDefinitions<Value>,
+  Input = Value,
+  Totals extends AnyTotals = TotalDefinitions<Input>,
+> extends Pick<CollectionReader<Value, Indexes, Input, Totals>, 'count' | 'total'> {
+  scan(query?: ScanQuery<Input, Indexes>): AsyncIterable<StoredRecord<Value> & InPartition<string>>
+  partitions(): AsyncIterable<string>
+  partition(value: PartitionValue): CollectionReader<Value, Indexes, Input, Totals>
+}
+
+/** A whole partitioned collection in a transaction. */
+export interface PartitionedTx<
+  Value,
+  Indexes extends AnyIndexes = IndexDefinitions<Value>,
+  Input = Value,
+  Totals extends AnyTotals = TotalDefinitions<Input>,
+> extends PartitionedReader<Value, Indexes, Input, Totals>,
+    Pick<CollectionTx<Value, Indexes, Input, Totals>, 'create' | 'put'> {
+  partition(value: PartitionValue): CollectionTx<Value, Indexes, Input, Totals>
 }
 
 export interface RecordWatchOptions extends Omit<WatchOptions, 'key' | 'prefix' | 'start' | 'end'> {
@@ -228,14 +353,19 @@ export interface RecordWatchOptions extends Omit<WatchOptions, 'key' | 'prefix' 
   readonly onInvalid?: OnInvalid | undefined
 }
 
-type ById<Event> = Event extends { readonly key: string } ? Omit<Event, 'key'> & { readonly id: string } : Event
+type ById<Event, Place> = Event extends { readonly key: string }
+  ? Omit<Event, 'key'> & { readonly id: string } & Place
+  : Event
 
 /** A `WatchEvent` with the record's `id` in place of its `key`. */
-export type RecordEvent<Value> = ById<WatchEvent<string, Value>>
+export type RecordEvent<Value, PartitionBy = undefined> = ById<WatchEvent<string, Value>, InPartition<PartitionBy>>
 
 export interface Progress {
-  /** `check` and `rebuild` read the records, and then the entries. `build` reads the records once per index. */
-  readonly phase: 'records' | 'entries'
+  /**
+   * `check` and `rebuild` read the records, and then the entries. `build` reads the records once per index. On a whole
+   * partitioned collection, they and `migrate` count `partitions` instead.
+   */
+  readonly phase: 'records' | 'entries' | 'partitions'
   /** The index that `build` is filling. */
   readonly index?: string
   readonly done: number
@@ -250,6 +380,7 @@ export interface MaintenanceOptions extends RequestOptions {
 
 /** Records with the same value in a unique index. */
 export interface Duplicate {
+  readonly partition?: string
   readonly index: string
   readonly ids: readonly string[]
 }
@@ -259,6 +390,7 @@ export interface Duplicate {
  * field without a type sorts wrongly.
  */
 export interface InvalidRecord {
+  readonly partition?: string
   /** Absent if the problem does not concern an index. */
   readonly index?: string
   readonly id: string
@@ -278,6 +410,10 @@ export interface CheckResult {
   readonly duplicates: readonly Duplicate[]
   /** The first 100. */
   readonly invalid: readonly InvalidRecord[]
-  /** The indexes that are not ready. */
+  /** The indexes and totals that are not ready. */
   readonly unbuilt: readonly string[]
+  /** The first 100 ready totals that differ from the records. */
+  readonly wrongTotals: readonly { readonly partition?: string; readonly total: string }[]
+  /** The first 100 partitions whose indexes and totals are not those of the collection. */
+  readonly divergedPartitions: readonly string[]
 }

@@ -19,9 +19,10 @@ import { bytesToLatin1, latin1ToBytes, utf8DecodeLossy, utf8Encode } from '../..
 import { invalidArgument, txScopeOf } from '../../client/index.ts'
 import type { FlotillaError } from '../../protocol/error-api/index.ts'
 import { LISTED_MAX } from './backfill.ts'
-import type { Catalog, Declaration } from './definition.ts'
+import type { Declaration } from './declarations.ts'
+import type { Catalog } from './definition.ts'
 import { instantOf, typeOfWrapper } from './field-types.ts'
-import { encodeTyped, type Index, type Layout, typeOfField, typeOfPart } from './layout.ts'
+import { encodeTyped, type Index, type Layout, NULL_PART, titleOf, typeOfField, typeOfPart } from './layout.ts'
 import {
   ENCODED_TIME,
   encodeDate,
@@ -167,11 +168,12 @@ export class Probe {
 
   /** The index's default shows that its type is valid, and says nothing about other types or spellings. */
   #defaultOf({ position }: Term): string | undefined {
+    if (this.#index.total) return NULL_PART
     return encodeTyped(own(this.#index.defaults, String(this.#index.fields[position])), undefined, this.#index)
   }
 
   #error({ name, position }: Term, given: string, held: string, hint: string): FlotillaError {
-    const field = `the field ${this.#index.fields[position]} of the index ${this.#index.name}`
+    const field = `the field ${this.#index.fields[position]} of ${titleOf(this.#index)}`
     return invalidArgument(
       `${name === 'where' ? 'where has' : `${name} is`} ${given}, but ${field} holds ${held}`,
       hint,
@@ -296,6 +298,6 @@ function patternOf(spelling: Spelling): string {
   return `in the form '0000-00-00${clock}${fraction.slice(0, 13).replace(/\d/g, '0')}${zone}'`
 }
 
-function replaceWith({ fields }: Index, position: number, type: FieldType): string {
-  return `replace the index with one that declares the types ${JSON.stringify({ [String(fields[position])]: type })}`
+function replaceWith({ fields, total }: Index, position: number, type: FieldType): string {
+  return `replace the ${total ? 'total' : 'index'} with one that declares the types ${JSON.stringify({ [String(fields[position])]: type })}`
 }

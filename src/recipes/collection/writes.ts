@@ -1,5 +1,5 @@
 /**
- * Writes a record together with its entries.
+ * Writes a record together with its entries, and adds its difference to the totals (`totals.ts`).
  *
  * A write on its own first predicts that the definition is unchanged and that its new unique values are free, and makes
  * those predictions the conditions of one `txn`. If any is wrong, it runs again as an interactive transaction, which
@@ -13,6 +13,7 @@ import {
   type BatchOperation,
   type Client,
   type CommitHooks,
+  invalidArgument,
   type RequestOptions,
   type TransactOptions,
   type Tx,
@@ -24,7 +25,9 @@ import {
 import { FlotillaError } from '../../protocol/error-api/index.ts'
 import { isTooLarge } from './batches.ts'
 import { type Catalog, definitionText, type Stored, type Version, withoutIndexes } from './definition.ts'
+import { type Amount, amountsOf, hasPassed, hasTtl, Increments, sumsOf } from './groups.ts'
 import { type Entries, entryTtl, type Index, type Layout } from './layout.ts'
+import { toPartitionName } from './partition-names.ts'
 import { fieldOf, isJsonObject, parseRecord, parseText, recordText, roundedIntegers } from './record-json.ts'
 
 export interface Write {
@@ -39,6 +42,8 @@ export interface Write {
   readonly ttl: number | undefined
   readonly keepsTtl: boolean
   readonly ifRevision?: number | undefined
+  /** Whether to do nothing, given that the record exists with this value. */
+  readonly skips?: (old: Uint8Array) => boolean
   /** Leaves the entries that the record no longer has, as extra ones. */
   readonly leavesEntries?: boolean
 }
@@ -46,6 +51,7 @@ export interface Write {
 export interface Written {
   readonly existed: boolean
   readonly text: string | undefined
+  readonly isApplied: boolean
 }
 
 /** A value of a unique index that the record has after the write. */
@@ -61,6 +67,8 @@ export interface EntryChanges {
   readonly deletes: string[]
   readonly claims: Claim[]
   readonly releases: string[]
+  /** For each total, the negated amounts of the old record, and those of the new one. */
+  readonly differences: (readonly [total: Index, amounts: Amount[]])[]
   /** The indexes that cannot take the record, and must not reject it. */
   readonly abandoned: Index[]
 }
@@ -85,7 +93,8 @@ export interface TxSource {
 }
 
 const txStates = new WeakMap<CommitHooks, TxState>()
-const NOTHING: Written = { existed: false, text: undefined }
+const NOTHING: Written = { existed: false, text: undefined, isApplied: false }
+const UNCHANGED: Written = { existed: true, text: undefined, isApplied: false }
 
 export function toTxSource({ scope: { namespace } }: Catalog, hooks: CommitHooks): TxSource {
   const state = txStates.get(hooks) ?? {
@@ -149,6 +158,7 @@ interface Prediction {
   readonly written: Written
   readonly conditions: TxnCondition[]
   readonly operations: BatchOperation[]
+  readonly differences: EntryChanges['differences']
   /** The unique entries that should name the record, and must be read first. */
   readonly unread: readonly string[]
   /** Those of them that need no write if they exist. */
@@ -168,17 +178,23 @@ export async function tryPredicted(
   writes: readonly Write[],
   olds: readonly (Stored | undefined)[],
   request: () => RequestOptions,
+  idempotencyKey?: string,
 ): Promise<Written[] | undefined> {
+  const building = version.definition.indexes.filter(({ total, ready }) => total && !ready)
+  const positions = building.map((total) => catalog.layout.progressOf(total))
+  const counters = new Set<string>()
   const predictions: Prediction[] = []
   const touched = new Set<string>()
-  const total = { conditions: 1, operations: 0, bytes: 0 }
+  const total = { conditions: 1 + positions.length, operations: 0, bytes: 0 }
   for (const [i, write] of writes.entries()) {
     let prediction: Prediction | undefined
     try {
       const old = olds[i]
-      const next =
-        old || !needsRecord(write) ? write.next(old?.value, catalog.bindingOf(version.definition)) : undefined
-      prediction = predict(catalog, version, write, old, isPromise(next) ? await next : next)
+      const isIdle = old === undefined ? needsRecord(write) : write.skips?.(old.value)
+      const next = isIdle ? undefined : write.next(old?.value, catalog.bindingOf(version.definition))
+      prediction = isIdle
+        ? idle(write, old)
+        : predict(catalog, version, write, old, isPromise(next) ? await next : next)
     } catch (error) {
       if (writes.length === 1) throw error
     }
@@ -186,9 +202,15 @@ export async function tryPredicted(
     total.conditions += prediction.conditions.length + prediction.unread.length
     total.operations += prediction.operations.length
     total.bytes += prediction.bytes
+    for (const [, amounts] of prediction.differences)
+      for (const [key] of amounts) {
+        if (!counters.has(key)) total.bytes += 3 * key.length + catalog.scope.namespace.length
+        counters.add(key)
+      }
     if (
       i > 0 &&
-      (Math.max(total.conditions, total.operations) > LIMITS.batchOpsMax || total.bytes > LIMITS.batchBytesMax)
+      (Math.max(total.conditions, total.operations + counters.size) > LIMITS.batchOpsMax ||
+        total.bytes > LIMITS.batchBytesMax)
     )
       break
     for (const key of prediction.keys) touched.add(key)
@@ -196,10 +218,11 @@ export async function tryPredicted(
   }
   const entries = await readKeys(
     catalog.client,
-    predictions.flatMap(({ unread }) => unread),
+    [...positions, ...predictions.flatMap(({ unread }) => unread)],
     request,
   )
-  const conditions: TxnCondition[] = []
+  const conditions: TxnCondition[] = positions.map((key) => ({ key, revision: entries.get(key)?.revision ?? 0 }))
+  const increments = new Increments()
   const operations: BatchOperation[] = []
   const results: Written[] = []
   for (const prediction of predictions) {
@@ -209,11 +232,38 @@ export async function tryPredicted(
     const existing = prediction.kept.filter((key) => entries.get(key)?.value !== undefined)
     for (const operation of prediction.operations)
       if (!existing.includes(operation.key as string)) operations.push(operation)
+    addDifferences(
+      catalog.layout,
+      increments,
+      prediction.write.id,
+      prediction.differences,
+      (key) => entries.get(key)?.value,
+    )
     results.push(prediction.written)
   }
-  return operations.length === 0 || (await catalog.commit(version, conditions, operations, request()))
-    ? results
-    : undefined
+  if (operations.length === 0) return results
+  // The shard of the first write takes no locks, and a group is often hot.
+  operations.unshift(...increments.list().map(([key, delta]) => ({ op: 'increment', key, delta }) as const))
+  const options = idempotencyKey === undefined ? request() : { ...request(), idempotencyKey }
+  return (await catalog.commit(version, conditions, operations, options)) ? results : undefined
+}
+
+/** A total that is being built counts only the ids that its build has passed. `read` must be validated at the commit. */
+function addDifferences(
+  layout: Layout,
+  increments: Increments,
+  id: string,
+  differences: EntryChanges['differences'],
+  read: (position: string) => Uint8Array | undefined,
+): void {
+  for (const [total, amounts] of differences)
+    if (total.ready || hasPassed(read(layout.progressOf(total)), id))
+      for (const amount of amounts) increments.add(amount)
+}
+
+function idle(write: Write, old: Stored | undefined): Prediction {
+  const written = old === undefined ? NOTHING : UNCHANGED
+  return { write, written, conditions: [], operations: [], differences: [], unread: [], keys: [], kept: [], bytes: 0 }
 }
 
 /** Returns undefined if the write needs an interactive transaction. */
@@ -226,9 +276,7 @@ function predict(
 ): Prediction | undefined {
   const { id, kind } = write
   const key = catalog.layout.record(id)
-  const written = { existed: old !== undefined, text }
-  if (text === undefined && (kind !== 'del' || old === undefined))
-    return { write, written, conditions: [], operations: [], unread: [], keys: [], kept: [], bytes: 0 }
+  if (text === undefined && kind !== 'del') return idle(write, old)
   let changes: EntryChanges
   try {
     changes = entryChanges(catalog, version.definition.indexes, write, old?.value, text)
@@ -236,19 +284,19 @@ function predict(
     // The index that rejects the record may have been dropped.
     return undefined
   }
-  const { puts, deletes, claims, releases, abandoned } = changes
+  const { puts, deletes, claims, releases, differences, abandoned } = changes
   if (abandoned.length > 0) return undefined
   const ttl = write.keepsTtl ? old?.expiresIn : write.ttl
-  const hasTtl = ttl !== undefined || old?.expiresIn !== undefined
+  const isExpiring = ttl !== undefined || old?.expiresIn !== undefined
   const conditions: TxnCondition[] = isBlind(write, version) ? [] : [{ key, revision: old?.revision ?? 0 }]
   const unread = [...releases]
   const kept: string[] = []
   for (const { index, key: entry, isUnchanged } of claims) {
     // An unchanged value already has the right entry, unless its TTL changes or the build has not reached it.
-    if (isUnchanged && index.ready && !hasTtl) continue
+    if (isUnchanged && index.ready && !isExpiring) continue
     if (isUnchanged) unread.push(entry)
     else conditions.push({ key: entry, revision: 0 })
-    if (isUnchanged && !hasTtl) kept.push(entry)
+    if (isUnchanged && !isExpiring) kept.push(entry)
     puts.push(entry)
   }
   const value = text === undefined ? undefined : toValue(text)
@@ -263,9 +311,10 @@ function predict(
   const bytes = (value?.length ?? 0) + 3 * chars + 2 * operations.length * catalog.scope.namespace.length
   return {
     write,
-    written,
+    written: { existed: old !== undefined, text, isApplied: true },
     conditions,
     operations,
+    differences,
     unread,
     kept,
     keys: [key, ...claims.map((each) => each.key), ...releases],
@@ -337,11 +386,12 @@ export async function writeIn(catalog: Catalog, source: TxSource, write: Write):
   const readAgain = (): Promise<Stored | undefined> => client.getEntry(key, hooks.requestOptions())
   if (write.ifRevision !== undefined) checkRevision(layout, write, await readAgain())
   if (old === undefined && needsRecord(write)) return NOTHING
+  if (old !== undefined && write.skips?.(old)) return UNCHANGED
   const definition = catalog.decode(stored)
   if (!catalog.isComplete(definition)) {
     await catalog.register(hooks.requestOptions)
     // The transaction's read of the definition is now invalid, so `transact` discards this error and retries.
-    const message = `the definition of the collection ${layout.name} changed during the transaction`
+    const message = `the definition of ${layout.title} changed during the transaction`
     throw new FlotillaError({ code: 'TRANSACTION_CONFLICT', message, outcome: 'none', retryable: true })
   }
   if (old !== undefined && kind === 'create') {
@@ -349,7 +399,7 @@ export async function writeIn(catalog: Catalog, source: TxSource, write: Write):
     throw recordExists(layout, id)
   }
   const text = await write.next(old, catalog.bindingOf(definition))
-  if (text === undefined && kind !== 'del') return { existed: true, text }
+  if (text === undefined && kind !== 'del') return UNCHANGED
   const value = text === undefined ? undefined : toValue(text)
   const changes = entryChanges(catalog, definition.indexes, write, old, text)
   const absolute = absoluteKey(catalog, id)
@@ -357,7 +407,12 @@ export async function writeIn(catalog: Catalog, source: TxSource, write: Write):
     state.ttls.has(absolute) ? state.ttls.get(absolute) : (await readAgain())?.expiresIn
   await resolveUnique(catalog, tx, id, changes, oldTtl)
   const ttl = write.keepsTtl && old !== undefined ? await oldTtl() : write.ttl
+  const positions = changes.differences.flatMap(([total]) => (total.ready ? [] : layout.progressOf(total)))
+  const progress = positions.length === 0 ? [] : await tx.getMany(positions)
+  const increments = new Increments()
+  addDifferences(layout, increments, id, changes.differences, (position) => progress[positions.indexOf(position)])
   try {
+    for (const [counter, delta] of increments.list()) tx.increment(counter, delta)
     if (value === undefined) tx.del(key)
     else tx.put(key, value, ttlOptions(write))
     for (const entry of changes.deletes) tx.del(entry)
@@ -371,7 +426,7 @@ export async function writeIn(catalog: Catalog, source: TxSource, write: Write):
     throw error
   }
   state.ttls.set(absolute, ttl)
-  return { existed: old !== undefined, text }
+  return { existed: old !== undefined, text, isApplied: true }
 }
 
 /**
@@ -409,28 +464,35 @@ async function resolveUnique(
 export function entryChanges(
   catalog: Catalog,
   indexes: readonly Index[],
-  { id, leavesEntries }: Pick<Write, 'id' | 'leavesEntries'>,
+  { id, ttl, leavesEntries }: Pick<Write, 'id' | 'leavesEntries'> & Partial<Pick<Write, 'ttl'>>,
   oldBytes: Uint8Array | undefined,
   newText: string | undefined,
 ): EntryChanges {
-  const changes: EntryChanges = { puts: [], deletes: [], claims: [], releases: [], abandoned: [] }
-  if (indexes.length === 0) return changes
+  const changes: EntryChanges = { puts: [], deletes: [], claims: [], releases: [], differences: [], abandoned: [] }
+  if (indexes.length === 0 && catalog.partitionBy === undefined) return changes
   const oldText = recordText(oldBytes)
   const old = parseText(oldText)
   const next = parseText(newText)
   const { layout } = catalog
+  const misplaced = newText === undefined ? undefined : wrongPartition(catalog, next)
+  if (misplaced !== undefined) throw misplaced
   const befores = layout.entriesOf(indexes, id, old, oldText)
   const afters = layout.entriesOf(indexes, id, next, newText)
   // 0.7.0 indexed a long integer as the nearest double. Readers still use that entry, so it must follow its record.
   const keysOf = (entries: Entries = [], index: Index, record: unknown, text = ''): string[] =>
     Array.isArray(entries) ? entries : roundedIntegers(text).size > 0 ? layout.keysOf(index, id, record) : []
   for (const [i, index] of indexes.entries()) {
-    if (
-      !Array.isArray(afters[i]) &&
-      (Array.isArray(befores[i]) || fieldsText(index, old) !== fieldsText(index, next))
-    ) {
-      if (catalog.isBinding(index)) throw afters[i]
+    const added = index.total && (ttl === undefined ? amountsOf(layout, index, next, newText) : hasTtl(index))
+    const removed = index.total && amountsOf(layout, index, old, oldText)
+    const [before, after] = [removed ?? befores[i], added ?? afters[i]]
+    if (!Array.isArray(after) && (Array.isArray(before) || fieldsText(index, old) !== fieldsText(index, next))) {
+      if (catalog.isBinding(index)) throw after
       changes.abandoned.push(index)
+      continue
+    }
+    if (index.total) {
+      const negated = Array.isArray(removed) ? removed.map(([key, delta]): Amount => [key, -delta]) : []
+      changes.differences.push([index, Array.isArray(added) ? [...negated, ...added] : negated])
       continue
     }
     const had = keysOf(befores[i], index, old, oldText)
@@ -443,6 +505,15 @@ export function entryChanges(
       else changes.puts.push(key)
   }
   return changes
+}
+
+/** Returns the error, if the record does not name the partition that holds it. */
+export function wrongPartition({ layout, partitionBy }: Catalog, record: unknown): FlotillaError | undefined {
+  if (partitionBy === undefined || toPartitionName(fieldOf(record, partitionBy)) === layout.partition) return undefined
+  return invalidArgument(
+    `the field ${partitionBy} of a record in ${layout.title} must name that partition`,
+    'to move a record, delete it and create it in the other partition, in one transaction',
+  )
 }
 
 export interface Read {
@@ -473,22 +544,23 @@ function ttlOptions({ ttl, keepsTtl }: Write): { readonly ttl?: number; readonly
   return keepsTtl ? { keepTtl: true } : ttl === undefined ? {} : { ttl }
 }
 
-function fieldsText({ fields }: Index, record: unknown): string {
+function fieldsText(index: Index, record: unknown): string {
+  const fields = [...index.fields, ...sumsOf(index)]
   return JSON.stringify(isJsonObject(record) ? fields.map((field) => fieldOf(record, field)) : { record })
 }
 
 const PRECONDITION_FAILED = { code: 'PRECONDITION_FAILED', outcome: 'none', retryable: false } as const
 
-function checkRevision({ name }: Layout, { id, ifRevision }: Write, old: Stored | undefined): void {
+function checkRevision(layout: Layout, { id, ifRevision }: Write, old: Stored | undefined): void {
   if (ifRevision === undefined || ifRevision === (old?.revision ?? 0)) return
   const message = old === undefined ? 'the record does not exist' : `the record is at revision ${old.revision}`
-  const details = { collection: name, ids: [id] }
+  const details = { ...layout.details, ids: [id] }
   throw new FlotillaError({ ...PRECONDITION_FAILED, message, revision: old?.revision ?? null, details })
 }
 
-function recordExists({ name }: Layout, id: string): FlotillaError {
-  const message = `the collection ${name} already has a record with this id`
-  const details = { collection: name, ids: [id] }
+function recordExists(layout: Layout, id: string): FlotillaError {
+  const message = `${layout.title} already has a record with this id`
+  const details = { ...layout.details, ids: [id] }
   return new FlotillaError({
     ...PRECONDITION_FAILED,
     reason: 'record-exists',
@@ -498,9 +570,9 @@ function recordExists({ name }: Layout, id: string): FlotillaError {
   })
 }
 
-function valueTaken({ name }: Layout, index: Index, holder: string): FlotillaError {
-  const message = `another record of the collection ${name} has the same value in the unique index ${index.name}`
-  const details = { collection: name, index: index.name, ids: [holder] }
+function valueTaken(layout: Layout, index: Index, holder: string): FlotillaError {
+  const message = `another record of ${layout.title} has the same value in the unique index ${index.name}`
+  const details = { ...layout.details, index: index.name, ids: [holder] }
   return new FlotillaError({
     ...PRECONDITION_FAILED,
     reason: 'unique-violation',

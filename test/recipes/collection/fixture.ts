@@ -26,7 +26,15 @@ export type Users = Collection<User, typeof INDEXES>
 export const INVALID = { code: 'INVALID_ARGUMENT' }
 export const NOT_READY = { code: 'INVALID_ARGUMENT', reason: 'index-not-ready' }
 export const TAKEN = { code: 'PRECONDITION_FAILED', reason: 'unique-violation', outcome: 'none' }
-export const NO_FINDINGS = { missing: 0, extra: 0, duplicates: [], invalid: [], unbuilt: [] }
+export const NO_FINDINGS = {
+  missing: 0,
+  extra: 0,
+  duplicates: [],
+  invalid: [],
+  unbuilt: [],
+  wrongTotals: [],
+  divergedPartitions: [],
+}
 
 const REQUESTS = ['get', 'getMany', 'put', 'delete', 'batch', 'txn', 'scan', 'lookUp'] as const
 type RequestName = (typeof REQUESTS)[number]
@@ -143,8 +151,8 @@ export async function allPages<Value>(
   return pages
 }
 
-export function findingsOf({ missing, extra, duplicates, invalid, unbuilt }: CheckResult): object {
-  return { missing, extra, duplicates, invalid, unbuilt }
+export function findingsOf({ records: _records, entries: _entries, ...findings }: CheckResult): object {
+  return findings
 }
 
 export async function assertClean(collection: Pick<Collection, 'check'>): Promise<void> {
