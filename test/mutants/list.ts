@@ -9,6 +9,8 @@ import { CACHE_MUTANTS } from './cache-mutants.ts'
 import { CLIENT_MUTANTS } from './client-mutants.ts'
 import { COLLECTION_COMMAND_MUTANTS } from './collection-command-mutants.ts'
 import { COLLECTION_MUTANTS } from './collection-mutants.ts'
+import { PARTITION_MUTANTS } from './partition-mutants.ts'
+import { TOTAL_MUTANTS } from './total-mutants.ts'
 import { COMPRESSION_MUTANTS } from './compression-mutants.ts'
 import { CONSISTENCY_MUTANTS } from './consistency-mutants.ts'
 import { COORDINATION_MUTANTS } from './coordination-mutants.ts'
@@ -74,6 +76,8 @@ export const MUTANTS: readonly Mutant[] = [
   ...COORDINATION_MUTANTS,
   ...LOCK_MUTANTS,
   ...COLLECTION_MUTANTS,
+  ...PARTITION_MUTANTS,
+  ...TOTAL_MUTANTS,
   ...CLIENT_MUTANTS,
   ...PAUSE_MUTANTS,
   ...EXTENDED_MUTANTS,

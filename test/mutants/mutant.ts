@@ -46,6 +46,8 @@ export type Area =
   | 'locks'
   | 'coordination'
   | 'collections'
+  | 'partitions'
+  | 'totals'
   | 'client'
   | 'executor'
   | 'machine modules'
@@ -320,6 +322,8 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/recipes/collection/adversity.test.ts',
     'test/recipes/collection/over-http.core.test.ts',
   ],
+  partitions: ['test/recipes/collection/partitions.test.ts'],
+  totals: ['test/recipes/collection/totals.test.ts'],
   locks: ['test/recipes/locks.test.ts', 'test/recipes/recipes.slow.test.ts'],
   'formats and time': [
     'test/placement/format-upgrade.test.ts',

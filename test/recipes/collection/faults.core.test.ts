@@ -4,14 +4,13 @@ import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { SeededRandom } from '../../../src/base/index.ts'
 import type { Client } from '../../../src/client/index.ts'
-import { FlotillaError } from '../../../src/protocol/index.ts'
 import { Collection } from '../../../src/recipes/index.ts'
-import { poll } from '../../../tools/dev/cluster/poll.ts'
-import { TestCluster, WAIT_MS } from '../../support/cluster/test-cluster.ts'
+import { TestCluster } from '../../support/cluster/test-cluster.ts'
 import { scaled } from '../../support/scale.ts'
 import { TEST_SEED } from '../../support/seed.ts'
 import { allPages, assertClean, EMAIL, INDEXES, numbered, Process, type User } from './fixture.ts'
 import { type Fields, select } from './model.ts'
+import { split, tolerating } from './outages.ts'
 
 const WRITERS = 6
 const IDS = numbered(16)
@@ -121,25 +120,6 @@ async function writeAny(db: Client, users: Writer, random: SeededRandom): Promis
     const giver = await users.in(tx).get(id)
     await users.in(tx).update(id, () => ({ ...value, email: `${id} gave` }))
     await users.in(tx).put(other, giver?.email?.endsWith('gave') === false ? giver : value, options)
-  })
-}
-
-/** Ignores the errors that an outage causes. */
-async function tolerating(call: () => Promise<unknown>): Promise<void> {
-  try {
-    await call()
-  } catch (error) {
-    if (!(error instanceof FlotillaError)) throw error
-    if (!error.retryable && error.outcome !== 'unknown' && error.code !== 'SNAPSHOT_LOST') throw error
-  }
-}
-
-async function split(cluster: TestCluster, key: string): Promise<void> {
-  await poll(`a split at ${key}`, WAIT_MS, async () => {
-    const shards = cluster.runningStores().flatMap(({ map }) => map.map.shards)
-    if (shards.some(({ start }) => start === key)) return true
-    const shard = shards.find(({ start, end }) => start < key && (end === undefined || key < end))
-    return (await cluster.split(shard?.id ?? 0, key)).length > 0
   })
 }
 
