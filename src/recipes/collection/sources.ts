@@ -86,6 +86,8 @@ export async function scanAtOnce(
   range: Bounds & Partial<EntryRange>,
   options: RequestOptions,
 ): Promise<Row[] | undefined> {
+  const { start, end = '' } = toRange(range)
+  if (start >= end) return []
   const namespace = new KeyPrefix(scope.namespace)
   return (await scope.scanAtOnce(namespace.range({ ...toRequest(options), ...range })))?.map(namespace.strip)
 }

@@ -15,7 +15,13 @@ export const REF = { ref: { fields: ['ref'], unique: true } } as const
 export const DAILY = { daily: { by: ['at', 'meter'], per: { at: 'day' }, sum: ['qty'] } } as const
 export const TOTALS = { ...DAILY, all: { by: [], sum: ['qty'] } } as const
 
-export type Events<PartitionBy extends string | undefined = undefined> = Collection<Usage, typeof TIME, Usage, typeof TOTALS, PartitionBy>
+export type Events<PartitionBy extends string | undefined = undefined> = Collection<
+  Usage,
+  typeof TIME,
+  Usage,
+  typeof TOTALS,
+  PartitionBy
+>
 
 export function eventsOf(db: Client): Events {
   return new Collection(db, 'events', { indexes: TIME, totals: TOTALS })

@@ -50,7 +50,10 @@ collectionTest('any text or safe integer names a partition of its own', async ({
   await db.put('é/events/p/0000/foreign/key', '')
   assert.deepEqual(await namesOf(events), tenants.map(String).sort())
   for (const tenant of tenants)
-    assert.deepEqual(await events.partition(String(tenant)).find('ref', { ref: 'same' }), { id: '1', value: { tenant, ref: 'same' } })
+    assert.deepEqual(await events.partition(String(tenant)).find('ref', { ref: 'same' }), {
+      id: '1',
+      value: { tenant, ref: 'same' },
+    })
   await assert.rejects(events.put('2', { tenant: '7', ref: 'same' }), {
     ...TAKEN,
     details: { collection: 'events', partition: '7', index: 'ref', ids: ['1'] },
@@ -69,8 +72,14 @@ collectionTest("a record's partition cannot change", async ({ db }) => {
     await acme.put('1', usage(1, 1))
     const moved = { ...INVALID, message: /must name that partition/ }
     await assert.rejects(acme.put('1', usage(1, 1, 'other')), moved)
-    await assert.rejects(acme.update('1', ({ tenant: _, ...rest }) => rest), moved)
-    await assert.rejects(events.migrate((stored) => ({ ...stored, tenant: 'other' })), moved)
+    await assert.rejects(
+      acme.update('1', ({ tenant: _, ...rest }) => rest),
+      moved,
+    )
+    await assert.rejects(
+      events.migrate((stored) => ({ ...stored, tenant: 'other' })),
+      moved,
+    )
     await db.json().put(`${i}/${acme.prefix}id/raw`, usage(1, 1, 'other'))
     assert.partialDeepStrictEqual((await events.check()).invalid, [{ partition: 'acme', id: 'raw' }])
   }
@@ -94,7 +103,8 @@ collectionTest('a whole collection covers all partitions, or rejects the call', 
   await db.transact((tx) => read(events.in(tx)))
   assert.deepEqual(await db.transact((tx) => events.in(tx).total('all')), sumOf(values))
   assert.equal(await events.migrate((stored) => (stored.qty < 0 ? undefined : { ...stored, qty: -1 })), 90)
-  for (const view of [events, events.in(snapshot)]) assert.deepEqual([await view.count(), (await namesOf(view)).length], [90, 30])
+  for (const view of [events, events.in(snapshot)])
+    assert.deepEqual([await view.count(), (await namesOf(view)).length], [90, 30])
   await read(events.in(snapshot))
   assert.deepEqual(await events.in(snapshot).total('daily'), sumOf(values))
   assert.deepEqual(await events.total('daily', { to: day(2) }), { count: 30, sum: { qty: -30 } })
@@ -106,11 +116,20 @@ collectionTest('a whole collection covers all partitions, or rejects the call', 
   // @ts-expect-error It requires a partition.
   await assert.rejects(events.list(), one)
   const untyped = bareOf(db)
-  for (const call of [untyped.getMany(['a']), untyped.del('a'), untyped.update('a', (old) => old), untyped.groups('all'), untyped.in(snapshot).get('a')].map((call) => assert.rejects(call, one)))
+  for (const call of [
+    untyped.getMany(['a']),
+    untyped.del('a'),
+    untyped.update('a', (old) => old),
+    untyped.groups('all'),
+    untyped.in(snapshot).get('a'),
+  ].map((call) => assert.rejects(call, one)))
     await call
   await assert.rejects((events.partition('t1') as unknown as Collection).build(), INVALID)
   assert.equal(await events.clear(), 60)
-  assert.deepEqual((await dump(db)).map(([key]) => key), ['events/_ix/definition'])
+  assert.deepEqual(
+    (await dump(db)).map(([key]) => key),
+    ['events/_ix/definition'],
+  )
 })
 
 collectionTest('an absent partition reads as empty, and stays absent', async ({ db }) => {
@@ -118,7 +137,13 @@ collectionTest('an absent partition reads as empty, and stays absent', async ({ 
   const before = await dump(db)
   for (const acme of [partitionedOf(db).partition('acme'), bareOf(db).partition('acme') as never]) {
     assert.deepEqual(
-      [await acme.get('1'), await acme.list({ index: 'time' }), await acme.total('daily'), await acme.del('1'), await acme.clear()],
+      [
+        await acme.get('1'),
+        await acme.list({ index: 'time' }),
+        await acme.total('daily'),
+        await acme.del('1'),
+        await acme.clear(),
+      ],
       [undefined, { items: [] }, sumOf([]), false, 0],
     )
     assert.equal(await acme.delWhere({ index: 'time', to: day(1) }), 0)
@@ -132,7 +157,10 @@ collectionTest('a declaration must agree with the stored partitions', async ({ d
   const mismatch = { ...INVALID, message: /is stored with .* but declared with/ }
   await partitionedOf(db).put('1', usage(1, 1))
   await db.json().put('plain/id/1', usage(1, 1))
-  for (const [name, field] of [['events', 'meter'], ['plain', 'tenant']] as const) {
+  for (const [name, field] of [
+    ['events', 'meter'],
+    ['plain', 'tenant'],
+  ] as const) {
     const other = new Collection(db, name, { partitionBy: field })
     const acme = other.partition('acme')
     const calls = [
@@ -157,9 +185,15 @@ collectionTest('a declaration must agree with the stored partitions', async ({ d
 })
 
 collectionTest('a schema decides the partition, and the compiler checks its field', async ({ db }) => {
-  const schema = z.object({ org: z.object({ name: z.string().toLowerCase().default('none') }), flag: z.boolean().optional() })
+  const schema = z.object({
+    org: z.object({ name: z.string().toLowerCase().default('none') }),
+    flag: z.boolean().optional(),
+  })
   const things = new Collection(db, 'things', { schema, partitionBy: 'org.name' })
-  await things.putMany([['1', { org: { name: 'ACME' } }], ['2', { org: {} }]])
+  await things.putMany([
+    ['1', { org: { name: 'ACME' } }],
+    ['2', { org: {} }],
+  ])
   await db.transact((tx) => Promise.all(['3', '4'].map((id) => things.in(tx).create(id, { org: { name: 'Acme' } }))))
   assert.deepEqual(idsOf(await things.partition('acme').list()), ['1', '3', '4'])
   assert.deepEqual(await namesOf(things), ['acme', 'none'])
@@ -168,7 +202,9 @@ collectionTest('a schema decides the partition, and the compiler checks its fiel
 })
 
 collectionTest('build notices that the schema has begun to normalise an indexed field', async ({ db }) => {
-  await refsOf(db).putMany(['a', 'b', 'c', 'd', 'e'].map((tenant) => ['1', { tenant, ref: tenant === 'e' ? 'E' : 'r' }] as const))
+  await refsOf(db).putMany(
+    ['a', 'b', 'c', 'd', 'e'].map((tenant) => ['1', { tenant, ref: tenant === 'e' ? 'E' : 'r' }] as const),
+  )
   const schema = z.object({ tenant: z.string(), ref: z.string().toLowerCase() })
   const events = new Collection(db, 'events', { schema, partitionBy, indexes: REF })
   await assert.rejects(events.build(), { reason: 'invalid-record', message: /partition "e"/ })
@@ -188,7 +224,11 @@ collectionTest('a transaction spans partitions, and a watch names them', async (
   })
   const seen: string[] = []
   for await (const event of watch)
-    if ((event.type === 'put' || event.type === 'delete') && seen.push(`${event.type} ${event.partition} ${event.id}`) === 2) break
+    if (
+      (event.type === 'put' || event.type === 'delete') &&
+      seen.push(`${event.type} ${event.partition} ${event.id}`) === 2
+    )
+      break
   assert.deepEqual(seen.sort(), ['delete a 1', 'put b 1'])
   await assert.rejects(events.watch({ id: '1' }).next(), INVALID)
   await assertClean(events)
@@ -197,11 +237,18 @@ collectionTest('a transaction spans partitions, and a watch names them', async (
 collectionTest('after an error, a bulk write has written all earlier records', async ({ db }) => {
   const events = refsOf(db)
   const records = numbered(400).map((id, i): [string, Usage] => [id, { tenant: `t${i % 40}`, ref: id }])
-  for (const [position, ref] of [[390, 'u0030'], [241, 'u0001']] as const) records[position] = [`bad${position}`, { tenant: `t${position % 40}`, ref }]
+  for (const [position, ref] of [
+    [390, 'u0030'],
+    [241, 'u0001'],
+  ] as const)
+    records[position] = [`bad${position}`, { tenant: `t${position % 40}`, ref }]
   records[395] = ['bad395', {}]
   await assert.rejects(events.putMany(records), { ...TAKEN, message: /^stopped at the record "bad241"/ })
   const stored = new Set(await Array.fromAsync(events.scan(), ({ id }) => id))
-  assert.deepEqual(numbered(241).filter((id) => !stored.has(id)), [])
+  assert.deepEqual(
+    numbered(241).filter((id) => !stored.has(id)),
+    [],
+  )
 })
 
 collectionTest('the requests of a partition are those of a plain collection', async ({ db, spawn }) => {
@@ -210,7 +257,8 @@ collectionTest('the requests of a partition are those of a plain collection', as
   await partitionedOf(db).putMany(numbered(300).map((id) => [id, usage(1, 1, id)] as const))
   const acme = events.partition('acme')
   await acme.put('0', usage(1, 1))
-  const batch = (round: string) => numbered(50).map((id, i) => [round + id, usage(1, 1, i % 2 ? 'acme' : 'u0001')] as const)
+  const batch = (round: string) =>
+    numbered(50).map((id, i) => [round + id, usage(1, 1, i % 2 ? 'acme' : 'u0001')] as const)
   await events.createMany(batch('a'))
   const calls = [
     () => events.create('1', usage(1, 1)),
@@ -246,27 +294,30 @@ test('a partition is written and read while the shard of the master is unavailab
     assert.deepEqual(await events.partition('acme').total('all'), { count: 2, sum: { qty: 6 } })
   }))
 
-collectionTest('only build changes the master, and it misses no partition that is created meanwhile', async ({ db, spawn }) => {
-  const process = spawn()
-  const events = partitionedOf(process.db)
-  const old = bareOf(db)
-  await old.put('1', usage(1, 1, 'first'))
-  await events.put('1', usage(1, 1, 'second'))
-  await assert.rejects(events.total('all'), NOT_READY)
-  const all = new Collection(process.db, 'events', { partitionBy, totals: { all: TOTALS.all } })
-  let count = 2
-  await process.interleaveEverywhere(
-    () => old.put('1', usage(1, 1, `t${count++}`)),
-    async () => {
-      await all.build()
-      assert.equal((await old.total('all')).count, count)
-      for (let i = 2; i < count; i++) await old.partition(`t${i}`).clear()
-      count = 2
-      assert.equal(await old.dropIndex('all'), true)
-    },
-  )
-  assert.equal(await db.count({ prefix: 'events/' }), 5)
-})
+collectionTest(
+  'only build changes the master, and it misses no partition that is created meanwhile',
+  async ({ db, spawn }) => {
+    const process = spawn()
+    const events = partitionedOf(process.db)
+    const old = bareOf(db)
+    await old.put('1', usage(1, 1, 'first'))
+    await events.put('1', usage(1, 1, 'second'))
+    await assert.rejects(events.total('all'), NOT_READY)
+    const all = new Collection(process.db, 'events', { partitionBy, totals: { all: TOTALS.all } })
+    let count = 2
+    await process.interleaveEverywhere(
+      () => old.put('1', usage(1, 1, `t${count++}`)),
+      async () => {
+        await all.build()
+        assert.equal((await old.total('all')).count, count)
+        for (let i = 2; i < count; i++) await old.partition(`t${i}`).clear()
+        count = 2
+        assert.equal(await old.dropIndex('all'), true)
+      },
+    )
+    assert.equal(await db.count({ prefix: 'events/' }), 5)
+  },
+)
 
 collectionTest('a first write copies the current master', async ({ db, spawn }) => {
   const process = spawn()
@@ -284,25 +335,37 @@ collectionTest('a first write copies the current master', async ({ db, spawn }) 
   )
 })
 
-collectionTest('a master is ready at once only without partitions, and a copy only without keys', async ({ db, spawn }) => {
-  const process = spawn()
-  await bareOf(db).build()
-  const events = partitionedOf(process.db)
-  await process.interleave('txn', () => bareOf(db).put('1', usage(1, 1)), () => events.build())
-  assert.equal((await events.total('all')).count, 1)
-  const late = events.partition('late')
-  const restore = () => db.json().put(`${late.prefix}id/raw`, usage(1, 1, 'late'))
-  await process.interleave('txn', restore, () => late.put('1', usage(1, 1, 'late')))
-  await assert.rejects(late.total('all'), NOT_READY)
-  assert.deepEqual((await events.rebuild()).unbuilt, [])
-  assert.equal((await late.total('all')).count, 2)
-})
+collectionTest(
+  'a master is ready at once only without partitions, and a copy only without keys',
+  async ({ db, spawn }) => {
+    const process = spawn()
+    await bareOf(db).build()
+    const events = partitionedOf(process.db)
+    await process.interleave(
+      'txn',
+      () => bareOf(db).put('1', usage(1, 1)),
+      () => events.build(),
+    )
+    assert.equal((await events.total('all')).count, 1)
+    const late = events.partition('late')
+    const restore = () => db.json().put(`${late.prefix}id/raw`, usage(1, 1, 'late'))
+    await process.interleave('txn', restore, () => late.put('1', usage(1, 1, 'late')))
+    await assert.rejects(late.total('all'), NOT_READY)
+    assert.deepEqual((await events.rebuild()).unbuilt, [])
+    assert.equal((await late.total('all')).count, 2)
+  },
+)
 
 collectionTest('a slow pass does not revive a dropped index', async ({ db, spawn }) => {
   const process = spawn()
   await bareOf(db).put('1', usage(1, 1))
   const events = refsOf(process.db)
-  const build = process.interleave('txn', () => bareOf(db).dropIndex('ref'), () => events.build(), 1)
+  const build = process.interleave(
+    'txn',
+    () => bareOf(db).dropIndex('ref'),
+    () => events.build(),
+    1,
+  )
   await assert.rejects(build, { ...INVALID, message: /was dropped/ })
   await bareOf(db).putMany(['2', '3'].map((id) => [id, { tenant: 'acme', ref: 'same' }] as const))
   assert.doesNotMatch(JSON.stringify(await dump(db, 'events/p/')), /"name\\":\\"ref/)
@@ -310,15 +373,26 @@ collectionTest('a slow pass does not revive a dropped index', async ({ db, spawn
 })
 
 collectionTest('a build that fails in one partition says that others enforce the index', async ({ db }) => {
-  await bareOf(db).putMany([['1', { tenant: 'a', ref: 'r' }], ['1', { tenant: 'b', ref: 'r' }], ['2', { tenant: 'b', ref: 'r' }]])
+  await bareOf(db).putMany([
+    ['1', { tenant: 'a', ref: 'r' }],
+    ['1', { tenant: 'b', ref: 'r' }],
+    ['2', { tenant: 'b', ref: 'r' }],
+  ])
   const events = refsOf(db)
   await assert.rejects(events.build(), { ...TAKEN, message: /partition "b".*dropIndex\('ref'\)/ })
   await assert.rejects(bareOf(db).put('2', { tenant: 'a', ref: 'r' }), TAKEN)
-  assert.partialDeepStrictEqual(await events.check(), { unbuilt: ['ref'], duplicates: [{ partition: 'b' }], divergedPartitions: [] })
+  assert.partialDeepStrictEqual(await events.check(), {
+    unbuilt: ['ref'],
+    duplicates: [{ partition: 'b' }],
+    divergedPartitions: [],
+  })
   await events.partition('b').del('2')
   const progress: unknown[] = []
   await events.build({ onProgress: (step) => progress.push(step) })
-  assert.deepEqual(progress, [1, 2].map((done) => ({ phase: 'partitions', index: 'ref', done, total: 2 })))
+  assert.deepEqual(
+    progress,
+    [1, 2].map((done) => ({ phase: 'partitions', index: 'ref', done, total: 2 })),
+  )
   await assertClean(events)
 })
 
@@ -344,7 +418,10 @@ collectionTest('check finds a copy that differs from the master, and rebuild cor
   const backup = await dump(db, prefix)
   await events.dropIndex('ref')
   await events.build()
-  for (const [rows, repaired] of [[backup, events], [backup.slice(1), events.partition('acme')]] as const) {
+  for (const [rows, repaired] of [
+    [backup, events],
+    [backup.slice(1), events.partition('acme')],
+  ] as const) {
     await db.deleteRange({ prefix })
     for (const [key, value] of rows) await db.put(key, value)
     await assert.rejects(events.total('all'), NOT_READY)

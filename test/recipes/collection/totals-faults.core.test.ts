@@ -52,8 +52,14 @@ class Workload {
     const all: Usage[] = []
     for (const tenant of TENANTS) {
       const partition = events.partition(tenant)
-      const records = await Array.fromAsync(snapshot.json<Usage>().scan({ prefix: `${partition.prefix}id/` }), ({ value }) => value)
-      assert.deepEqual(await allGroups((cursor) => partition.in(snapshot).groups('daily', { cursor })), dailyOf(records))
+      const records = await Array.fromAsync(
+        snapshot.json<Usage>().scan({ prefix: `${partition.prefix}id/` }),
+        ({ value }) => value,
+      )
+      assert.deepEqual(
+        await allGroups((cursor) => partition.in(snapshot).groups('daily', { cursor })),
+        dailyOf(records),
+      )
       all.push(...records)
     }
     assert.deepEqual(await events.in(snapshot).total('all'), sumOf(all))
@@ -68,11 +74,14 @@ async function writeAny(db: Client, events: Events<'tenant'>, random: SeededRand
   const partition = events.partition(tenant)
   const roll = random.below(12)
   if (roll < 3) return await events.put(id, value)
-  if (roll < 5) return await events.createMany([record(tenant), record(other), record(tenant), [id, value], [id, value]])
+  if (roll < 5)
+    return await events.createMany([record(tenant), record(other), record(tenant), [id, value], [id, value]])
   if (roll < 7) return await partition.update(id, (old) => ({ ...old, at: value.at ?? null }))
   if (roll < 8) return await partition.del(id)
-  if (roll < 9 && tenant !== 'large') return await (random.chance(500) ? partition.clear() : partition.delWhere({ index: 'time', to: day(3) }))
-  if (roll < 10) return await partition.migrate((stored, each) => (each === id ? { ...stored, meter: 'disk' } : undefined))
+  if (roll < 9 && tenant !== 'large')
+    return await (random.chance(500) ? partition.clear() : partition.delWhere({ index: 'time', to: day(3) }))
+  if (roll < 10)
+    return await partition.migrate((stored, each) => (each === id ? { ...stored, meter: 'disk' } : undefined))
   return await db.transact(async (tx) => {
     await partition.in(tx).del(id)
     await events.in(tx).put(id, { ...value, tenant: other })

@@ -6,7 +6,17 @@ import { Collection, type CollectionReader, type CollectionTx } from '../../../s
 import { scaled } from '../../support/scale.ts'
 import { TEST_SEED } from '../../support/seed.ts'
 import { assertClean, collectionTest } from './fixture.ts'
-import { allGroups, dailyOf, day, type Events, partitionedOf, sumOf, type TIME, type TOTALS, type Usage } from './metering.ts'
+import {
+  allGroups,
+  dailyOf,
+  day,
+  type Events,
+  partitionedOf,
+  sumOf,
+  type TIME,
+  type TOTALS,
+  type Usage,
+} from './metering.ts'
 
 const TENANTS = ['a', 'a/b', '7']
 const IDS = ['1', '2', '3', 'é', '\uffff', '😀']
@@ -67,7 +77,10 @@ class Run {
   }
 
   async #bulk(events: Events<'tenant'>): Promise<void> {
-    const batch = Array.from({ length: this.#random.between(1, 12) }, () => [this.#pick(IDS), this.#value(this.#pick(TENANTS))] as const)
+    const batch = Array.from(
+      { length: this.#random.between(1, 12) },
+      () => [this.#pick(IDS), this.#value(this.#pick(TENANTS))] as const,
+    )
     const replaces = this.#random.chance(500)
     const created = batch.filter(([id, value]) => {
       const records = this.#recordsOf(String(value.tenant))
@@ -122,7 +135,8 @@ class Run {
     const to = day(this.#random.between(1, 3))
     let count = 0
     for (const records of isWhole ? this.#model.values() : [this.#recordsOf(tenant)])
-      for (const [id, { at }] of records) if ((isClear || (at && new Date(at) < new Date(to))) && records.delete(id)) count++
+      for (const [id, { at }] of records)
+        if ((isClear || (at && new Date(at) < new Date(to))) && records.delete(id)) count++
     const target = isWhole ? events : events.partition(tenant)
     assert.equal(await (isClear ? target.clear() : target.delWhere({ index: 'time', to })), count)
   }
@@ -136,8 +150,13 @@ class Run {
       await this.#declaring.build()
     }
     await assertClean(events)
-    const stored = await Array.fromAsync(events.scan(), ({ partition, id, value }) => [`${partition} ${id}`, value] as const)
-    const expected = this.#model.entries().flatMap(([tenant, records]) => records.entries().map(([id, value]) => [`${tenant} ${id}`, value] as const))
+    const stored = await Array.fromAsync(
+      events.scan(),
+      ({ partition, id, value }) => [`${partition} ${id}`, value] as const,
+    )
+    const expected = this.#model
+      .entries()
+      .flatMap(([tenant, records]) => records.entries().map(([id, value]) => [`${tenant} ${id}`, value] as const))
     assert.deepEqual(new Map(stored), new Map(expected))
   }
 

@@ -50,13 +50,19 @@ collectionTest('a group has the values of its records, in the order of an index'
   await things.putMany(values.map((v, i) => [`${i}`, { v }] as const))
   for (const reverse of [false, true]) {
     const groups = await allGroups((cursor) => things.groups('v', { limit: 7, reverse, cursor }))
-    assert.deepEqual(groups, (reverse ? values.toReversed() : values).map((v) => ({ group: { v }, count: 1, sum: {} })))
+    assert.deepEqual(
+      groups,
+      (reverse ? values.toReversed() : values).map((v) => ({ group: { v }, count: 1, sum: {} })),
+    )
   }
   assert.equal((await things.total('v', { where: { v: null } })).count, 1)
   assert.equal((await things.total('v', { to: 0 })).count, 4)
   const times = ['1969-12-31T23:59:59.250Z', '2027-03-03T10:00:00.000000001Z']
   await things.putMany(times.map((at) => [at, { at }] as const))
-  assert.deepEqual((await things.groups('at')).items.map(({ group }) => group.at), [null, ...times])
+  assert.deepEqual(
+    (await things.groups('at')).items.map(({ group }) => group.at),
+    [null, ...times],
+  )
 })
 
 collectionTest('a period is in UTC, and a bound must be the start of one', async ({ db }) => {
@@ -64,10 +70,17 @@ collectionTest('a period is in UTC, and a bound must be the start of one', async
   const events = new Collection(db, 'events', { totals: { hour: by('hour'), day: by('day'), month: by('month') } })
   await events.put('1', { at: '2027-03-01T00:59:59.999999999+01:00' })
   await events.put('2', { at: { $date: { $numberLong: '-1' } } })
-  const starts = { hour: ['1969-12-31T23', '2027-02-28T23'], day: ['1969-12-31T00', '2027-02-28T00'], month: ['1969-12-01T00', '2027-02-01T00'] }
+  const starts = {
+    hour: ['1969-12-31T23', '2027-02-28T23'],
+    day: ['1969-12-31T00', '2027-02-28T00'],
+    month: ['1969-12-01T00', '2027-02-01T00'],
+  }
   for (const name of ['hour', 'day', 'month'] as const) {
     const [first = '', second = ''] = starts[name].map((start) => `${start}:00:00.000Z`)
-    assert.deepEqual((await events.groups(name)).items.map(({ group }) => group.at), [first, second])
+    assert.deepEqual(
+      (await events.groups(name)).items.map(({ group }) => group.at),
+      [first, second],
+    )
     assert.equal((await events.total(name, { from: new Date(first), to: second })).count, 1)
     for (const at of [second.replace('.000Z', '.000000001Z'), second.replace('Z', '+00:30')])
       for (const query of [{ from: at }, { to: at }, { where: { at } }])
@@ -123,9 +136,19 @@ collectionTest('a record that a total cannot count is rejected, and so is a TTL'
 
 collectionTest('an overflow is an error that writes nothing', async ({ db }) => {
   const events = new Collection(db, 'events', { totals: DAILY })
-  await events.putMany([['a', usage(1, MAX)], ['b', usage(2, -MAX)], ['c', usage(3, MAX)]])
+  await events.putMany([
+    ['a', usage(1, MAX)],
+    ['b', usage(2, -MAX)],
+    ['c', usage(3, MAX)],
+  ])
   await assert.rejects(events.create('d', usage(1, 1)), { ...OVERFLOW, message: /daily/ })
-  await assert.rejects(events.putMany([['e', usage(4, 1)], ['d', usage(1, 1)]]), { ...OVERFLOW, message: /record "d"/ })
+  await assert.rejects(
+    events.putMany([
+      ['e', usage(4, 1)],
+      ['d', usage(1, 1)],
+    ]),
+    { ...OVERFLOW, message: /record "d"/ },
+  )
   await assert.rejects(events.total('daily'), { ...OVERFLOW, details: { collection: 'events', index: 'daily' } })
   await events.put('b', usage(2, MAX))
   await events.put('c', usage(3, -MAX))
@@ -179,8 +202,16 @@ collectionTest('pages skip empty groups, and never divide one', async ({ db, spa
   let round = 0
   const addToAll = () => other.putMany(records.map(([id, value]) => [`${id}-${round++}`, value] as const))
   for (const reverse of [false, true]) {
-    const { items } = await process.interleave('scan', addToAll, () => events.groups('daily', { limit: 1_000, reverse }), 1)
-    assert.deepEqual(items.filter(({ count, sum }) => sum.qty !== 2 * count), [])
+    const { items } = await process.interleave(
+      'scan',
+      addToAll,
+      () => events.groups('daily', { limit: 1_000, reverse }),
+      1,
+    )
+    assert.deepEqual(
+      items.filter(({ count, sum }) => sum.qty !== 2 * count),
+      [],
+    )
   }
 })
 
@@ -213,9 +244,14 @@ collectionTest('a build counts each record once, whatever is written between its
   let qty = 0
   const write = async (): Promise<void> => {
     qty++
-    await old.putMany([['a', usage(1, qty)], ['u0499', usage(2, qty)], ['u0500', usage(3, qty)], [`z${qty}`, usage(3, 1)]])
-    await db.transact((tx) => old.in(tx).put('u0001', usage(qty % 3 + 1, qty)))
-    await db.transact((tx) => old.in(tx).put('u0501', usage(qty % 3 + 1, qty)))
+    await old.putMany([
+      ['a', usage(1, qty)],
+      ['u0499', usage(2, qty)],
+      ['u0500', usage(3, qty)],
+      [`z${qty}`, usage(3, 1)],
+    ])
+    await db.transact((tx) => old.in(tx).put('u0001', usage((qty % 3) + 1, qty)))
+    await db.transact((tx) => old.in(tx).put('u0501', usage((qty % 3) + 1, qty)))
   }
   const daily = new Collection(process.db, 'events', { totals: DAILY })
   await process.interleaveEverywhere(write, async () => {
@@ -227,23 +263,26 @@ collectionTest('a build counts each record once, whatever is written between its
   await assertExact(events)
 })
 
-collectionTest('a writer compares its id with the position of a build as UTF-8, and depends on it', async ({ db, spawn }) => {
-  const process = spawn()
-  const old = new Collection<Usage>(process.db, 'events')
-  const ids = numbered(1_100).map((id) => `\uffff${id}`)
-  await old.putMany(ids.map((id) => [id, usage(1, 1)] as const))
-  const events = new Collection(db, 'events', { totals: DAILY })
-  const countOneBatch = async (): Promise<void> => {
-    const controller = new AbortController()
-    await assert.rejects(events.build({ signal: controller.signal, onProgress: () => controller.abort() }))
-  }
-  await countOneBatch()
-  await assert.rejects(events.total('daily'), NOT_READY)
-  await old.put('😀', usage(1, 1_000))
-  await process.interleave('txn', countOneBatch, () => old.put(String(ids[700]), usage(1, 2)))
-  await events.build()
-  assert.deepEqual(await events.total('daily'), { count: 1_101, sum: { qty: 2_101 } })
-})
+collectionTest(
+  'a writer compares its id with the position of a build as UTF-8, and depends on it',
+  async ({ db, spawn }) => {
+    const process = spawn()
+    const old = new Collection<Usage>(process.db, 'events')
+    const ids = numbered(1_100).map((id) => `\uffff${id}`)
+    await old.putMany(ids.map((id) => [id, usage(1, 1)] as const))
+    const events = new Collection(db, 'events', { totals: DAILY })
+    const countOneBatch = async (): Promise<void> => {
+      const controller = new AbortController()
+      await assert.rejects(events.build({ signal: controller.signal, onProgress: () => controller.abort() }))
+    }
+    await countOneBatch()
+    await assert.rejects(events.total('daily'), NOT_READY)
+    await old.put('😀', usage(1, 1_000))
+    await process.interleave('txn', countOneBatch, () => old.put(String(ids[700]), usage(1, 2)))
+    await events.build()
+    assert.deepEqual(await events.total('daily'), { count: 1_101, sum: { qty: 2_101 } })
+  },
+)
 
 collectionTest('dropIndex keeps the position of a total that was added again meanwhile', async ({ db, spawn }) => {
   const process = spawn()
@@ -258,21 +297,30 @@ collectionTest('dropIndex keeps the position of a total that was added again mea
   assert.equal((await events.total('daily')).count, 600)
 })
 
-collectionTest('a build names the records that it cannot count, and older code drops an unready total', async ({ db }) => {
-  const old = new Collection(db, 'events')
-  await old.putMany([['float', usage(1, 0.5)], ['good', usage(1, 1)]])
-  await old.put('ttl', usage(1, 1), { ttl: 600 })
-  const events = new Collection(db, 'events', { totals: DAILY })
-  await assert.rejects(events.build(), { reason: 'invalid-record', message: /\["float","ttl"\] cannot be counted/ })
-  await old.put('float', usage(1, 5))
-  await assert.rejects(events.build(), { reason: 'invalid-record', message: /\["ttl"\].*TTL/ })
-  await assert.rejects(events.put('new', usage(1, 0.5)), INVALID)
-  await old.put('new', usage(1, 0.5))
-  await assert.rejects(old.total('daily'), { message: /has no total daily/ })
-  await old.putMany([['ttl', usage(1, 1)], ['new', usage(1, 1)]])
-  await events.build()
-  assert.deepEqual(await events.total('daily'), { count: 4, sum: { qty: 8 } })
-})
+collectionTest(
+  'a build names the records that it cannot count, and older code drops an unready total',
+  async ({ db }) => {
+    const old = new Collection(db, 'events')
+    await old.putMany([
+      ['float', usage(1, 0.5)],
+      ['good', usage(1, 1)],
+    ])
+    await old.put('ttl', usage(1, 1), { ttl: 600 })
+    const events = new Collection(db, 'events', { totals: DAILY })
+    await assert.rejects(events.build(), { reason: 'invalid-record', message: /\["float","ttl"\] cannot be counted/ })
+    await old.put('float', usage(1, 5))
+    await assert.rejects(events.build(), { reason: 'invalid-record', message: /\["ttl"\].*TTL/ })
+    await assert.rejects(events.put('new', usage(1, 0.5)), INVALID)
+    await old.put('new', usage(1, 0.5))
+    await assert.rejects(old.total('daily'), { message: /has no total daily/ })
+    await old.putMany([
+      ['ttl', usage(1, 1)],
+      ['new', usage(1, 1)],
+    ])
+    await events.build()
+    assert.deepEqual(await events.total('daily'), { count: 4, sum: { qty: 8 } })
+  },
+)
 
 collectionTest('a total counts the values that the schema reads', async ({ db }) => {
   await new Collection(db, 'events').put('old', { meter: 'API' })
@@ -311,13 +359,16 @@ collectionTest('check finds a total that a raw write has falsified, and rebuild 
   }
 })
 
-collectionTest('a rebuild leaves a total unready if a raw write has added a record that it cannot count', async ({ db }) => {
-  const events = new Collection(db, 'events', { totals: TOTALS })
-  await events.put('1', usage(1, 1))
-  await db.json().put('events/id/2', usage(1, 1), { ttl: 600 })
-  assert.deepEqual((await events.rebuild()).unbuilt, ['daily', 'all'])
-  await assert.rejects(events.total('all'), NOT_READY)
-})
+collectionTest(
+  'a rebuild leaves a total unready if a raw write has added a record that it cannot count',
+  async ({ db }) => {
+    const events = new Collection(db, 'events', { totals: TOTALS })
+    await events.put('1', usage(1, 1))
+    await db.json().put('events/id/2', usage(1, 1), { ttl: 600 })
+    assert.deepEqual((await events.rebuild()).unbuilt, ['daily', 'all'])
+    await assert.rejects(events.total('all'), NOT_READY)
+  },
+)
 
 collectionTest('delWhere, clear and rebuild subtract, and delete the keys of empty groups', async ({ db, spawn }) => {
   const process = spawn()
@@ -349,7 +400,14 @@ collectionTest('delWhere needs a selection, and spares a record that no longer m
   const process = spawn()
   const events = new Collection(process.db, 'events', { indexes: TIME })
   await events.putMany(many(9))
-  for (const query of [{}, { index: 'time' }, { index: 'time', where: {} }, { startsWith: '' }, { from: 'a', to: undefined }, { from: 'a', limit: 1 }])
+  for (const query of [
+    {},
+    { index: 'time' },
+    { index: 'time', where: {} },
+    { startsWith: '' },
+    { from: 'a', to: undefined },
+    { from: 'a', limit: 1 },
+  ])
     await assert.rejects(events.delWhere(query as never), INVALID, JSON.stringify(query))
   const postpone = () => new Collection(db, 'events').put('u0000', usage(9, 0))
   assert.equal(await process.interleave('txn', postpone, () => events.delWhere({ index: 'time', to: day(2) })), 2)

@@ -45,7 +45,11 @@ export async function withProgress<Result>(
   work: (options: { readonly onProgress?: (progress: Progress) => void }) => Promise<Result>,
 ): Promise<Result> {
   const lineOf = (phase: Progress['phase']): ProgressLine => new ProgressLine(context, `${phase}: ${done}`)
-  const lines: Record<Progress['phase'], ProgressLine> = { records: lineOf('records'), entries: lineOf('entries'), partitions: lineOf('partitions') }
+  const lines: Record<Progress['phase'], ProgressLine> = {
+    records: lineOf('records'),
+    entries: lineOf('entries'),
+    partitions: lineOf('partitions'),
+  }
   let shown = Promise.resolve()
   const onProgress = (progress: Progress): void => {
     // The rate of the entries counts from the end of the records.
