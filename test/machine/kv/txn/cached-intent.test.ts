@@ -70,9 +70,10 @@ test('intents resolve identically with and without a restart', async () => {
         return { result, records: host.data.records, due: host.data.due, state: host.machine.save() }
       })
       assert.deepEqual({ ...running, due: undefined }, { ...restarted, due: undefined })
-      // Only a blind put may leave a stale entry in the expiry index, as it does within one shard.
+      // Only a blind put may leave a stale entry in the expiry index, as it does within one shard. A later
+      // operation on its key meets that put, not the stored record.
       const isBlind = (name: string): boolean =>
-        !read.includes(name) && operations.every(({ kind, key }) => key !== name || kind === 'put')
+        !read.includes(name) && (operations.find(({ key }) => key === name)?.kind ?? 'put') === 'put'
       for (const [name, entry] of restarted?.due ?? []) assert.deepEqual(running?.due.get(name), entry)
       for (const [name, { key }] of running?.due ?? []) assert.ok(restarted?.due.has(name) || isBlind(key), name)
     }),
