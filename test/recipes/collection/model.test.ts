@@ -166,8 +166,9 @@ class Run {
     })
     const isForeign = hasForeignType(records, { ...definition, fixed, ...range })
     if (pages === undefined) {
-      // An index may have only stale entries, of any type.
-      const isEmpty = select(records, definition).length === 0
+      // Besides its default, an index may have only stale entries, of any type.
+      const fallback = definition.defaults?.[fields[0] ?? '']
+      const isEmpty = records.values().every((record) => tuplesOf(record, definition).every(([first]) => first === fallback))
       assert(isForeign || (isEmpty && this.#hasStaleEntries), JSON.stringify(query))
       this.outcomes.add('rejected')
       return
