@@ -187,6 +187,14 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     breaks: 'a write that no hint diverted keeps its timeout',
   },
   {
+    id: 'blame a gateway for a pause of the client',
+    area: 'client',
+    file: 'src/client/http/transport/transport.ts',
+    before: 'excludesPauses: true',
+    after: 'excludesPauses: false',
+    breaks: 'a write at a responsive gateway keeps its timeout',
+  },
+  {
     id: 'client: take a page of several shards for a snapshot',
     area: 'client',
     file: 'src/router/data-router.ts',

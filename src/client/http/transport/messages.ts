@@ -26,6 +26,8 @@ export interface HttpRequest {
   readonly isWrite: boolean
   /** Includes the time spent waiting for a connection. */
   readonly timeoutMs: number
+  /** Set if a timeout is held against the gateway, and no caller waits. Pauses of this process then extend it. */
+  readonly excludesPauses?: boolean
   readonly signal?: CancelSignal | undefined
   /** A healthy gateway to try first. Serving the request does not make it the preferred one. */
   readonly firstEndpoint?: string | undefined

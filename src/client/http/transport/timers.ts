@@ -13,6 +13,23 @@ export const webTimers: Timers = {
   },
 }
 
+/** The most that one turn of the event loop counts in `afterRunning`. */
+const STEP_MS = 250
+
+/**
+ * Like `after`, but a pause of this process counts for one step at most. Timers run before sockets are read, so a plain
+ * timeout that follows a pause says nothing about the peer.
+ */
+export function afterRunning(timers: Timers, delayMs: number, run: () => void): Timer {
+  const step = (leftMs: number): Timer =>
+    timers.after(Math.min(leftMs, STEP_MS), () => {
+      if (leftMs > STEP_MS) timer = step(leftMs - STEP_MS)
+      else run()
+    })
+  let timer = step(delayMs)
+  return { cancel: () => timer.cancel() }
+}
+
 /** A timer that does not keep a Node process alive. Browsers return a number, which has no `unref`. */
 export function inBackground(delayMs: number, run: () => void): Timer {
   // biome-ignore lint/style/noRestrictedGlobals: this is a clock adapter for web-standard runtimes.

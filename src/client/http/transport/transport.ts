@@ -27,7 +27,7 @@ import {
   verdictOf,
 } from './messages.ts'
 import { RequestPool } from './request-pool.ts'
-import type { Timers } from './timers.ts'
+import { afterRunning, type Timers } from './timers.ts'
 import { type HttpWire, isHandshakeFailure, WireError, type WireResponse } from './wire.ts'
 
 export interface HttpTransportOptions {
@@ -320,7 +320,7 @@ export class HttpTransport {
   }
 
   async #readiness(endpoint: string, controller: Cancellation): Promise<ProbeFailure | 'ready'> {
-    const attempt = await this.probe(endpoint, PROBE, controller)
+    const attempt = await this.probe(endpoint, { excludesPauses: true }, controller)
     if (!isResponse(attempt)) return attempt.isTimeout ? 'silent' : 'unresponsive'
     // A proxy may hide the route with 401 or 404, which says nothing against the gateway.
     if (!isUnavailable(attempt.status)) return 'ready'
@@ -411,7 +411,10 @@ export class HttpTransport {
     if (this.#binding !== undefined) headers[CLUSTER_HEADER] ??= this.#binding.identity
     // CSRF middleware takes a request without a type for a form.
     if (method !== 'GET') headers['content-type'] ??= method === 'PUT' ? 'application/octet-stream' : 'application/json'
-    const timer = this.#timers.after(leftMs + GRACE_MS, () => controller.abort('timed out'))
+    const timeOut = (): void => controller.abort('timed out')
+    const timer = request.excludesPauses
+      ? afterRunning(this.#timers, leftMs + GRACE_MS, timeOut)
+      : this.#timers.after(leftMs + GRACE_MS, timeOut)
     const unsubscribe = onAbort(request.signal, () => controller.abort('aborted'))
     try {
       const response = await this.wire.request({ endpoint, method, path, headers, body, signal: controller })

@@ -7,7 +7,7 @@ import { fetchWire } from '../../../../src/client/http/transport/index.ts'
 import type { Client } from '../../../../src/client/index.ts'
 import { openHttpClient } from '../../../../src/client/index.ts'
 import { encodeResults, FLAG_HINT, RESULTS_TYPE, type WireCall } from '../../../../src/protocol/calls/index.ts'
-import { withVirtualTime } from '../../../support/clocks/virtual-time.ts'
+import { pauseProcess, withVirtualTime } from '../../../support/clocks/virtual-time.ts'
 
 const HOSTS = ['a', 'b', 'c']
 const REJECTED = Buffer.from(JSON.stringify({ status: 503, code: 'DRAINING', outcome: 'none', retryable: true }))
@@ -20,6 +20,8 @@ class Gateways {
   shards = HOSTS.map((leader) => ({ start: leader, leader }))
   readonly faults = new Map<string, Fault>()
   storeAt = (host: string): string => host
+  /** Delays each response of a host. */
+  latency: ((host: string, isProbe: boolean) => Promise<void>) | undefined
   /** The host and the number of calls of each request other than a probe. */
   requests: string[] = []
   forwarded = 0
@@ -45,6 +47,8 @@ class Gateways {
     const { calls } = (body instanceof Uint8Array && body[0] ? decode(body) : {}) as { calls?: WireCall[] }
     if (calls === undefined) this.probes++
     else this.requests.push(host + calls.length)
+    if (this.latency !== undefined) await this.latency(host, calls === undefined)
+    signal?.throwIfAborted()
     if (fault === 'hung') await delay(60_000, undefined, { signal: signal ?? undefined })
     if (fault === 'refused' || fault === 'reset')
       throw new TypeError('fetch failed', { cause: { code: `ECONN${fault.toUpperCase()}` } })
@@ -170,6 +174,26 @@ scenario(
     assert.deepEqual(gateways.requests, ['b1', 'a1'])
   },
 )
+
+for (const pausesMs of [[2_000], [800, 800, 800]])
+  scenario(
+    `a diverted write survives client pauses of ${pausesMs.join(', ')} ms in a probe`,
+    async (gateways, client) => {
+      const pauses = [...pausesMs]
+      gateways.latency = async (host, isProbe) => {
+        if (host !== 'b') return
+        if (!isProbe) return await delay(4_000)
+        // Connecting, sending and receiving each take a turn, in which the timers run first.
+        for (const pauseMs of pauses.splice(0)) {
+          await delay(1)
+          pauseProcess(pauseMs)
+          await delay(1)
+        }
+      }
+      await client.put('b', 'v')
+      assert.deepEqual([gateways.requests, pauses], [['b1'], []])
+    },
+  )
 
 for (const [situation, key, faults] of [
   ['it was not diverted', 'a', {}],
