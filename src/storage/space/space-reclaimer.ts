@@ -42,7 +42,7 @@ const ROUND_MS = 1_000
 const SURVEY_MS_PER_RANGE = 20
 /** While the disk stays full, written ranges are compacted again after this time, and then at doubling intervals. */
 const RECOMPACT_MS_MIN = 10_000
-/** The pause after a round that found no room, as a multiple of its duration. */
+/** The pause after a round that found no room, as a multiple of its duration. It ends early once there is room. */
 const STUCK_PAUSE_RATIO = 10
 /** The disk is measured once per second. */
 const MEASUREMENT_MS = 1_200
@@ -112,7 +112,8 @@ export class SpaceReclaimer {
   /** The compactions that wait for the snapshots up to `lastReader`, which would retain their garbage. */
   readonly #waiting = new Map<EngineKey, Job & { readonly lastReader: number }>()
   #round: Promise<unknown> | undefined
-  #last = { endedMs: 0, workedMs: 0, pauseMsMin: 0 }
+  /** `neededBytes` is the free space that the round would have needed to compact a range, or 0 if it has. */
+  #last = { endedMs: 0, workedMs: 0, surveyMs: 0, neededBytes: 0 }
   /** Identifies the inputs of the last round, if that had nothing to do. */
   #idleAt: string | undefined
   #engineBytes = 0
@@ -197,8 +198,9 @@ export class SpaceReclaimer {
       this.#full.recompactMs = nowMs + Math.max(RECOMPACT_MS_MIN, nowMs - this.#full.sinceMs)
       ledger.distrustWrites()
     }
-    const { endedMs, workedMs, pauseMsMin } = this.#last
-    const isDue = nowMs >= endedMs + Math.max(pauseMsMin, workedMs * plan.pauseRatio)
+    const { endedMs, workedMs, surveyMs, neededBytes } = this.#last
+    const isStuck = (disk?.availableBytes ?? 0) < neededBytes
+    const isDue = nowMs >= endedMs + Math.max(surveyMs, workedMs * (isStuck ? STUCK_PAUSE_RATIO : plan.pauseRatio))
     if (measureOverlap === undefined || this.#round !== undefined || !isDue) return
     const inputs = [ledger.version, plan.pressure, context.hasDamagedReplicas(), this.#expectsRemovals(context)].join()
     track(this.#exclusively(() => this.#runRound(context, inputs, plan.isUrgent)))
@@ -249,17 +251,17 @@ export class SpaceReclaimer {
     })
     this.#idleAt = compactions.length === 0 ? inputs : undefined
     const startedMs = clock.nowMs()
-    let hasCompacted = false
+    let missingMin = Number.POSITIVE_INFINITY
     for (const extent of compactions) {
       const isOverdue = clock.nowMs() - startedMs > ROUND_MS + surveyMs
-      if (this.#stopped || (isOverdue && (hasCompacted || round.waitedMs > 0))) break
+      if (this.#stopped || (isOverdue && (missingMin === 0 || round.waitedMs > 0))) break
       const job = this.#readyJob(extent)
-      if (job !== undefined && (await this.#compact(round, job).catch(unlessDamaged)) === 0) hasCompacted = true
+      if (job !== undefined) missingMin = Math.min(missingMin, await this.#compact(round, job).catch(unlessDamaged))
     }
     const endedMs = clock.nowMs()
     const workedMs = endedMs - startedMs - round.waitedMs
-    const pauseMsMin = Math.max(surveyMs, hasCompacted ? 0 : workedMs * STUCK_PAUSE_RATIO)
-    this.#last = { endedMs, workedMs, pauseMsMin }
+    const neededBytes = missingMin === 0 ? 0 : (context.disk()?.availableBytes ?? 0) + missingMin
+    this.#last = { endedMs, workedMs, surveyMs, neededBytes }
   }
 
   async #compactAll(context: SpaceContext): Promise<string | undefined> {

@@ -1,7 +1,8 @@
 /** The room checks between the steps of a compaction, while concurrent writes change the engine. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Clock } from '../../../src/base/index.ts'
+import type { Clock, DiskState } from '../../../src/base/index.ts'
+import type { SpaceContext } from '../../../src/storage/data-store.ts'
 import { MemoryDisk, MemoryKvStore } from '../../../src/storage/engines/memory/index.ts'
 import { ChecksummedKvStore } from '../../../src/storage/integrity/checksummed-kv-store.ts'
 import { engineKey } from '../../../src/storage/layout.ts'
@@ -13,13 +14,22 @@ import { testClock } from '../../support/clocks/real-clock.ts'
 
 const MiB = 1024 * 1024
 const VALUE = new Uint8Array(MiB / 4)
-const clock: Clock = { ...testClock, nowMs: () => 0, after: (_delayMs, run) => testClock.after(0, run) }
+
+function contextOf(availableMiB: number, state: DiskState = 'ample'): SpaceContext {
+  return {
+    disk: () => ({ capacityBytes: 100 * MiB, availableBytes: availableMiB * MiB, reserveBytes: 0, state }),
+    ranges: () => [{ start: '', end: undefined }],
+    hasDamagedReplicas: () => false,
+  }
+}
 
 /** A memory engine with LevelDB's backlog and overlap. Each step leaves a backlog, which lasts for one poll. */
 class Engine {
   /** `wait` for each poll that finds a backlog, and `step` for each step that rewrites records. */
   readonly events: ('wait' | 'step')[] = []
   overlapMiB = 4
+  /** Each step takes a second. */
+  nowMs = 0
   /** Runs during each wait. */
   onWait = (): void => {}
   #hasBacklog = false
@@ -31,6 +41,7 @@ class Engine {
   #compacted(rewrittenBytes: number): void {
     if (rewrittenBytes < VALUE.length) return
     this.events.push('step')
+    this.nowMs += 1_000
     this.#hasBacklog = true
   }
 
@@ -50,11 +61,17 @@ class Engine {
   }
 
   compact(availableMiB: number): Promise<string | undefined> {
+    return this.reclaimer(() => {}).compactAll(contextOf(availableMiB))
+  }
+
+  reclaimer(track: SpaceReclaimerOptions['track']): SpaceReclaimer {
+    const clock: Clock = { ...testClock, nowMs: () => this.nowMs, after: (_delayMs, run) => testClock.after(0, run) }
     const pollBacklog = (): boolean => this.#pollBacklog()
     const level = {
       undoLog: { hasSnapshots: false },
       reopenings: 0,
       memtableBytes: async () => 0,
+      mayFillMemtable: async (_bytes) => false,
       get hasBacklog() {
         return pollBacklog()
       },
@@ -73,11 +90,7 @@ class Engine {
       const bytes = this.overlapMiB * MiB
       return () => bytes
     }
-    return new SpaceReclaimer({ ...parts, level, pruner, measureOverlap, onWriteFailed, track: () => {} }).compactAll({
-      disk: () => ({ capacityBytes: 100 * MiB, availableBytes: availableMiB * MiB, reserveBytes: 0, state: 'ample' }),
-      ranges: () => [{ start: '', end: undefined }],
-      hasDamagedReplicas: () => false,
-    })
+    return new SpaceReclaimer({ ...parts, level, pruner, measureOverlap, onWriteFailed, track })
   }
 }
 
@@ -106,4 +119,25 @@ test('live data that was written during a wait counts in the next step', async (
   engine.onWait = () => void engine.put('b', 6)
   assert.match((await engine.compact(10)) ?? '', /needs another 5 MiB/)
   assert.deepEqual(engine.events, ['step', 'wait'])
+})
+
+test('the long pause after a round without room ends when the missing space is free', async () => {
+  const engine = new Engine()
+  await engine.put('a', 12)
+  engine.onWait = () => {
+    engine.overlapMiB = 9
+  }
+  const work: Promise<unknown>[] = []
+  const reclaimer = engine.reclaimer((each) => work.push(each))
+  const stepsWith = async (availableMiB: number): Promise<number> => {
+    engine.nowMs += 2_000
+    reclaimer.reclaim(contextOf(availableMiB, 'full'))
+    await Promise.all(work)
+    return engine.events.splice(0).filter((event) => event === 'step').length
+  }
+  assert.equal(await stepsWith(10), 1)
+  // A round would now succeed, which shows that none starts.
+  Object.assign(engine, { overlapMiB: 4, onWait: () => {} })
+  assert.equal(await stepsWith(11), 0)
+  assert.equal(await stepsWith(30), 1)
 })
