@@ -1,4 +1,5 @@
 /** The scenario of `test/support/busy-shop.ts` on real processes, with `flotilla backup --continuous`. */
+// Runs alone: its processes saturate two cores, and no request may miss its default timeout.
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { type Client, connect } from '../../src/index.ts'

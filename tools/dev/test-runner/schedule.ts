@@ -1,7 +1,7 @@
 /**
  * Divides test files among processes, and decides which of them run together. Fast files of one top-level folder share
  * processes, because loading modules costs more than most tests. A file opts out with
- * `// Runs in a process of its own: REASON`.
+ * `// Runs in a process of its own: REASON`. No other job runs beside a file with `// Runs alone: REASON`.
  */
 import path from 'node:path'
 import { suiteOf } from './suites.ts'
@@ -16,10 +16,11 @@ export interface Job {
 
 /** Admits four fast jobs, three slow ones or two clusters. On two cores, a third cluster makes leases expire. */
 const CAPACITY = 12
-const WEIGHTS = { fast: 3, slow: 4, cluster: 6 } as const
+const WEIGHTS = { fast: 3, slow: 4, cluster: 6, alone: CAPACITY } as const
 const FILES_PER_PROCESS_MAX = 20
 /** Top-level hooks would apply to every file in a shared process. */
 const NEEDS_OWN_PROCESS = /^(\/\/ Runs in a process of its own: |(before|after)(Each)?\()/m
+const RUNS_ALONE = /^\/\/ Runs alone: \S/m
 const STARTS_CLUSTERS = /^test\/(process|smoke|docs)\/|\.(chaos|bench)\.test\.ts$/
 
 /** Clusters come last, so that CPU-bound tests do not compete with their real deadlines. */
@@ -28,7 +29,7 @@ export function planJobs(files: readonly string[], sourceOf: (file: string) => s
   const folders = new Map<string, string[]>()
   for (const file of files) {
     const source = sourceOf(file)
-    const kind = STARTS_CLUSTERS.test(file) ? 'cluster' : suiteOf(file) === 'fast' ? 'fast' : 'slow'
+    const kind = kindOf(file, source)
     const folder = topFolderOf(file)
     if (kind === 'fast' && !NEEDS_OWN_PROCESS.test(source)) folders.set(folder, [...(folders.get(folder) ?? []), file])
     else jobs.push({ files: [file], weight: WEIGHTS[kind], networkLock: networkLockOf(file, source) })
@@ -47,6 +48,12 @@ export function planJobs(files: readonly string[], sourceOf: (file: string) => s
   const lengthOf = (job: Job): number =>
     job.files[0]?.startsWith('test/testing/') ? FILES_PER_PROCESS_MAX : job.files.length
   return jobs.sort((a, b) => a.weight - b.weight || lengthOf(b) - lengthOf(a))
+}
+
+function kindOf(file: string, source: string): keyof typeof WEIGHTS {
+  if (RUNS_ALONE.test(source)) return 'alone'
+  if (STARTS_CLUSTERS.test(file)) return 'cluster'
+  return suiteOf(file) === 'fast' ? 'fast' : 'slow'
 }
 
 /** Such as `test/store` for `test/store/turn/applier.test.ts`. */

@@ -52,6 +52,20 @@ test('each file runs once, with at most two clusters at a time and none waiting 
   assert.deepEqual(finished.sort(), FILES)
 })
 
+test('no other job runs beside a file that runs alone', async () => {
+  const files = ['test/process/alone.process.test.ts', 'test/alone.test.ts', 'test/a.test.ts', 'test/b.slow.test.ts']
+  const sourceOf = (file: string): string => (file.includes('alone') ? '// Runs alone: it needs every core.' : '')
+  const running = new Set<string>()
+  const atStarts: string[] = []
+  await runJobs(planJobs(files, sourceOf), async (job) => {
+    running.add(job.files.join())
+    atStarts.push([...running].join())
+    await nextTurn()
+    running.delete(job.files.join())
+  })
+  assert.deepEqual(atStarts, ['test/a.test.ts', 'test/a.test.ts,test/b.slow.test.ts', files[0], files[1]])
+})
+
 /** Runs the compiled runner in a repository that has only these tests. */
 function runOn(t: TestContext, bodies: Readonly<Record<string, string>>) {
   const cwd = temporaryDirectory(t)
