@@ -45,6 +45,12 @@ async function writeAll(db: Client, round: number): Promise<void> {
   await Promise.all(Array.from({ length: WRITERS }, writer))
 }
 
+function backupStarted(folder: string): Promise<unknown> {
+  return poll('the backup to start', 30_000, () =>
+    readdirSync(folder).some((name) => existsSync(path.join(folder, name, UNFINISHED))),
+  )
+}
+
 test('overwrites at full speed beside a snapshot do not stop the store', async (context) => {
   const disk = mount(context)
   if (disk === undefined) return
@@ -75,9 +81,7 @@ test('a backup finishes beside a range delete that exceeds the free space', asyn
     disk.fill(0.15 * DISK_MIB * 1024 * 1024)
 
     const backup = run(['backup', folder, '--rate', '4MiB', '-e', url])
-    await poll('the backup to start', 30_000, () =>
-      readdirSync(folder).some((name) => existsSync(path.join(folder, name, UNFINISHED))),
-    )
+    await backupStarted(folder)
     await db.deleteRange({ prefix: 'large/' })
     const { exitCode, stderr } = await backup
     assert.equal(exitCode, 0, stderr)
@@ -93,7 +97,7 @@ async function withCrowdedStore(
   engine: string,
   freeMiB: number,
   prepare: (db: Client) => Promise<unknown>,
-  scenario: (db: Client, url: string, folder: string) => Promise<void>,
+  scenario: (db: Client, url: string, folder: string, disk: SmallDisk) => Promise<void>,
 ): Promise<void> {
   const disk = mount(context)
   if (disk === undefined) return
@@ -116,27 +120,38 @@ async function withCrowdedStore(
       assert.equal(compaction.exitCode, 0, compaction.stderr)
       await prepare(db)
       disk.fill(freeMiB * 1024 * 1024)
-      await scenario(db, url, folder)
+      await scenario(db, url, folder, disk)
     },
   )
 }
 
+// The new values are empty, so only the backup's old values take space. Large ones would race with the compactions.
 test('a backup finishes beside overwrites on a disk that is 79% full, and no put fails', (context) =>
   withCrowdedStore(
     context,
     'classic-level',
     0.21 * DISK_MIB,
     async () => {},
-    async (db, url, folder) => {
-      let isDone = false
-      const overwrite = async (): Promise<void> => {
-        for (let i = 0; !isDone; i++)
-          await Promise.all([db.put(`large/${(i * 7_919) % KEYS}`, randomBytes(VALUE_BYTES)), sleep(25)])
-      }
-      const backup = run(['backup', folder, '-e', url]).finally(() => {
-        isDone = true
+    async (db, url, folder, disk) => {
+      let skippedMs = 0
+      const backup = run(['backup', folder, '--rate', '1MiB', '-e', url], {
+        nowMs: () => performance.now() + skippedMs,
       })
-      const [{ exitCode, stderr }] = await Promise.all([backup, overwrite()])
+      try {
+        await backupStarted(folder)
+        // The backup reads these last. Their 53 MiB take a quarter of the reserve, which begins at 90%.
+        const keys = Array.from({ length: KEYS }, (_, i) => `large/${i}`).sort()
+        await Promise.all(keys.slice(-1_400).map((key) => db.put(key, '')))
+        await poll('the old values to reach the reserve', 60_000, () => disk.usedPercent() > 90)
+        // The store measures its disk every second.
+        for (let i = 0; i < 30; i++) await Promise.all([db.put('probe', ''), sleep(100)])
+        assert.ok(disk.usedPercent() > 90)
+      } finally {
+        // The backup is now behind its rate, and finishes at full speed.
+        skippedMs = 160_000
+        await backup
+      }
+      const { exitCode, stderr } = await backup
       assert.deepEqual([exitCode, stderr], [0, ''])
       assert.equal((await run(['backup-verify', folder])).exitCode, 0)
     },
