@@ -118,7 +118,7 @@ export const BULK_MUTANTS: readonly Mutant[] = [
     id: 'ignore a definition that a restore deletes',
     area: 'undo',
     file: 'tools/backup/restore/inconsistent-collections.ts',
-    before: 'isDeleted ? [] : restored.get(name)',
+    before: 'isDeleted(name) ? [] : restored.get(name)',
     after: 'restored.get(name)',
     breaks: 'a restore names the indexes that it removes',
   },

@@ -16,12 +16,12 @@ export const BATCH_BYTES_MAX = 700 * 1024
 
 /** Returns the number of keys written. With `ifAbsent`, existing keys are left unchanged. */
 export async function writeBatch(session: Session, writes: readonly Write[], ifAbsent: boolean): Promise<number> {
-  return writes.length - (await (ifAbsent ? writeAbsent(session, writes) : settle(session, writes))).length
+  return writes.length - (await (ifAbsent ? writeAbsent(session, writes) : writeIf(session, writes))).length
 }
 
 /** Returns the writes that were skipped because their key exists. */
 export function writeAbsent<Item extends Write>(session: Session, writes: readonly Item[]): Promise<Item[]> {
-  return settle(
+  return writeIf(
     session,
     writes.map((write): Item => ({ ...write, condition: { kind: 'absent' } })),
   )
@@ -41,7 +41,7 @@ export async function writeOnce(session: Session, puts: readonly Put[], ifAbsent
 }
 
 /** Returns the writes whose condition failed. */
-async function settle<Item extends Write>(session: Session, writes: readonly Item[]): Promise<Item[]> {
+export async function writeIf<Item extends Write>(session: Session, writes: readonly Item[]): Promise<Item[]> {
   let left = writes
   const rejected: Item[] = []
   await withRetries(session, async (untilMs) => {

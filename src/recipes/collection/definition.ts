@@ -12,7 +12,7 @@
  *
  * Within a generation, an index changes only from building to ready, and is then dropped for good.
  */
-import { bytesToLatin1, Cancellation, compareBytes, sleep } from '../../base/index.ts'
+import { bytesToLatin1, Cancellation, compareBytes, latin1ToBytes, sleep } from '../../base/index.ts'
 import {
   type Client,
   type ClientScope,
@@ -40,6 +40,7 @@ import {
   tooManyIndexes,
 } from './declarations.ts'
 import { type Index, Layout, titleOf } from './layout.ts'
+import { partitionOfKey } from './partition-names.ts'
 import { own, parseRecord } from './record-json.ts'
 
 const FORMAT_MAX = 3
@@ -413,6 +414,13 @@ export function definitionText(definition: Definition): string {
 function formatOf(indexes: readonly Declaration[]): number {
   if (indexes.some(({ types, total }) => types || total)) return 3
   return indexes.some(({ multiEntry, ignoreCase, defaults }) => multiEntry || ignoreCase || defaults) ? 2 : 1
+}
+
+/** Returns undefined unless a full name, with one character per byte, has the form and the hash of a partition's. */
+export function splitPartitionName(fullName: string): { collection: string; partition: string } | undefined {
+  const path = /\/p\/[\da-f]{4}\/[^/]+$/.exec(fullName)
+  const partition = path?.index ? partitionOfKey('', latin1ToBytes(`${path[0]}/`)) : undefined
+  return partition === undefined ? undefined : { collection: fullName.slice(0, path?.index), partition }
 }
 
 /** Throws INVALID_VALUE unless the bytes are a definition that this release can maintain. */

@@ -1,7 +1,8 @@
 /**
  * Finds the collections that a restore can leave inconsistent. A collection is consistent afterwards only if all of its
  * keys come from the backup: it is restored whole, and into an empty range or with `--replace`. Even then, its definition
- * goes back in time, and may no longer have the indexes that the application relies on.
+ * goes back in time, and may no longer have the indexes that the application relies on. Its totals stay ready only if it
+ * had no definition in the cluster (`totals-guard.ts`). A partition is judged like a collection, and reported as its master.
  *
  * Import this file dynamically, because it loads the recipes.
  */
@@ -10,8 +11,10 @@ import { DEFINITION, type Index, RECORDS } from '../../../src/recipes/collection
 import { type Context, keyOf, type Session } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
 import { putsOfRecords } from '../../transfer/bulk/ingest.ts'
-import { CollectionFinder, enclosingNames } from '../../transfer/collections/finder.ts'
+import { CollectionFinder } from '../../transfer/collections/finder.ts'
 import { compareIndexes, definitionsIn, indexesOf } from '../../transfer/collections/index-changes.ts'
+import { KnownTotals } from '../../transfer/collections/known-totals.ts'
+import { collectionOf, enclosingNames } from '../../transfer/collections/names.ts'
 import type { IndexChange } from '../../transfer/collections/rebuild-warning.ts'
 import { scanPages } from '../../transfer/scan.ts'
 import { readRecordFile } from '../record-file.ts'
@@ -24,6 +27,20 @@ import type { Plan } from './write-records.ts'
 
 type Outline = Pick<Plan, 'source' | 'selection' | 'mode' | 'partitions' | 'keys' | 'lost'>
 
+interface Findings {
+  readonly toRebuild: Key[]
+  readonly changes: IndexChange[]
+  /** Whether all keys of a collection or partition will be those of the backup, if no other client writes to it. */
+  readonly isIntact: (name: Key) => boolean
+}
+
+/** Matches a prefix that may select whole partitions without their master. */
+const IN_PARTITIONS = /\/p\/(?:[\da-f]{0,4}|[\da-f]{4}\/[^/]*\/?)$/
+
+export function isWhole({ into }: Selection, name: Key): boolean {
+  return `${name}/`.startsWith(into)
+}
+
 /**
  * Call it before the first write, and again with `isPartial` if the result differs from the backup. Unless every collection
  * is certain to be consistent, it reads the backup once. For `--replace`, it also scans the keys of the target. A new
@@ -33,16 +50,20 @@ export async function inconsistentCollections(
   context: Context,
   session: Session | undefined,
   plan: Outline,
+  totals = new KnownTotals(),
   isPartial = plan.lost > 0,
-): Promise<{ readonly toRebuild: Key[]; readonly changes: IndexChange[] }> {
+): Promise<Findings> {
   const { selection, partitions, mode } = plan
   const enclosing = enclosingNames(selection.into)
   const isMerge = mode === 'overwrite' || mode === 'if-absent'
   const replaced = new Set(mode === 'replace' && session !== undefined ? await definedIn(session, selection) : [])
-  const toRebuild: Key[] = []
+  const toRebuild = new Set<Key>()
+  const occupied = new Set<Key>()
+  const isIntact = (name: Key): boolean => !isPartial && isWhole(selection, name) && !occupied.has(name)
   const changes: IndexChange[] = []
-  if (!isMerge && !isPartial && enclosing.length === 0 && replaced.size === 0) return { toRebuild, changes }
-  const finder = new CollectionFinder(session)
+  const isCut = enclosing.length > 0 || IN_PARTITIONS.test(selection.into)
+  if (!isMerge && !isPartial && !isCut && replaced.size === 0) return { toRebuild: [], changes, isIntact }
+  const finder = new CollectionFinder(session, totals)
   // `--replace` can delete keys of a collection without writing any.
   const touched = await finder.find([], mode === 'replace' ? [...enclosing, ...replaced] : [])
   const restored = new Map<Key, readonly Index[] | undefined>()
@@ -63,16 +84,26 @@ export async function inconsistentCollections(
   } finally {
     await progress.clear()
   }
+  const isDeleted = (name: Key): boolean => replaced.has(name) && !restored.has(name)
   for (const { name, isOccupied, definition } of touched) {
     withRecords.delete(name)
-    const isDeleted = replaced.has(name) && !restored.has(name)
+    const collection = collectionOf(name)
+    if (isMerge ? isOccupied : replaced.has(name)) occupied.add(name)
+    const isInconsistent = isPartial || enclosing.includes(name) || (isMerge && isOccupied)
     // A rebuild needs the definition.
-    if (!isDeleted && (isPartial || enclosing.includes(name) || (isMerge && isOccupied))) toRebuild.push(name)
-    const after = isDeleted ? [] : restored.get(name)
+    if (!isDeleted(collection) && (isInconsistent || (totals.has(name) && !isIntact(name)))) toRebuild.add(collection)
+    if (collection !== name) {
+      const master = restored.has(collection) || isDeleted(collection) ? undefined : finder.masters.get(collection)
+      if (compareIndexes(name, master, restored.get(name)).length > 0) toRebuild.add(collection)
+      continue
+    }
+    const after = isDeleted(name) ? [] : restored.get(name)
     if (mode !== 'if-absent') changes.push(...compareIndexes(name, definition, after))
   }
-  for (const name of withRecords) changes.push(...(await omittedDefinition(plan, name)))
-  return { toRebuild, changes }
+  for (const name of withRecords)
+    if (finder.masters.get(collectionOf(name)) !== undefined) toRebuild.add(collectionOf(name))
+    else changes.push(...(await omittedDefinition(plan, name)))
+  return { toRebuild: [...toRebuild], changes, isIntact }
 }
 
 /** The names of the possible collections whose definitions lie in the target. */

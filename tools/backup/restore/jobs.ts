@@ -3,6 +3,7 @@
  * end of its key, which also works in any namespace. The timer of a schedule counts as a job, and must not be restored
  * before its definition. A queue's other keys cause no delivery, and count as data.
  */
+import type { Key } from '../../../shard-map/index.ts'
 import { RecordCursor, RecordPacker } from '../../../src/chunks/index.ts'
 import { padded, QueueLayout } from '../../../src/protocol/coordination/index.ts'
 import { BATCH_OPS_MAX } from '../../transfer/batches.ts'
@@ -15,14 +16,19 @@ const JOB_KEY = new RegExp(
 )
 
 /** Returns the other records, and the number of jobs. */
-export function withoutJobs(records: Buffer): { readonly data: Buffer; readonly jobs: number } {
+export function withoutJobs(
+  records: Buffer,
+  onJob?: (key: Key) => void,
+): { readonly data: Buffer; readonly jobs: number } {
   if (![ITEMS, SCHEDULED, UPCOMING].some((part) => records.includes(part))) return { data: records, jobs: 0 }
   const packer = new RecordPacker(records.length)
   let jobs = 0
   for (const cursor = new RecordCursor(records); cursor.next();) {
     const { key } = cursor
-    if (JOB_KEY.test(key)) jobs++
-    else packer.add(key, cursor.value, 0, cursor.expiresIn)
+    if (JOB_KEY.test(key)) {
+      jobs++
+      onJob?.(key)
+    } else packer.add(key, cursor.value, 0, cursor.expiresIn)
   }
   return { data: packer.finish(), jobs }
 }

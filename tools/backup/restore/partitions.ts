@@ -4,10 +4,15 @@ import type { Key } from '../../../shard-map/index.ts'
 import { CHUNK_BYTES, RecordCursor, RecordPacker, readBlock } from '../../../src/chunks/index.ts'
 import type { EntryDocument } from '../../../src/gateway/documents/index.ts'
 import { keyOf } from '../../cli/index.ts'
+import type { Put } from '../../transfer/batches.ts'
+import { putsOfRecords } from '../../transfer/bulk/ingest.ts'
 import { mergedLines } from '../changes.ts'
 import { type BackupFile, formatOfFile } from '../manifest.ts'
 import { blocksOf, type ReadRecordFile } from '../record-file.ts'
 import type { Storage } from '../storage/storage.ts'
+
+/** As in the recipes, which are too large to load for every command. */
+const DEFINITION = '/_ix/definition'
 
 /** Yields packed records in key order. Every call yields the same chunks. */
 export type Partition = () => AsyncGenerator<Buffer>
@@ -81,6 +86,11 @@ export function extentOf(records: Buffer): {
     hasTtl ||= cursor.expiresIn !== undefined
   }
   return { keys, first, last: cursor.key, hasTtl }
+}
+
+/** The records that may be definitions of collections. Most chunks have none, and are not decoded. */
+export function definitionsAmong(records: Buffer): Put[] {
+  return records.includes(DEFINITION) ? putsOfRecords(records).filter(({ key }) => key.endsWith(DEFINITION)) : []
 }
 
 /** Omits the records with one of the keys. */

@@ -123,6 +123,8 @@ export async function restoreBackup(session: Session, options: RestoreOptions): 
   const sorted = new SortedChanges()
   try {
     const contents = await readContents(session.context, options, sorted)
+    const { TotalsGuard } = await import('../../transfer/collections/totals-guard.ts')
+    const guard = new TotalsGuard(session)
     const plan: Plan = {
       ...options,
       ...contents,
@@ -130,6 +132,7 @@ export async function restoreBackup(session: Session, options: RestoreOptions): 
       skipped: new Set([...skipped, ...contents.statusKeys]),
       checkpoint,
       resumed,
+      guard,
     }
     const { keys, lost } = contents
     if (keys === 0 && mode === 'replace' && selection.into !== selection.prefix) {
@@ -138,7 +141,8 @@ export async function restoreBackup(session: Session, options: RestoreOptions): 
     }
     if (keys === 0 || (source.replay === undefined && isEmptyBackup(source.manifest))) await options.warnEmpty()
     const { inconsistentCollections } = await import('./inconsistent-collections.ts')
-    const { toRebuild, changes } = await inconsistentCollections(session.context, session, plan)
+    const { toRebuild, changes, isIntact } = await inconsistentCollections(session.context, session, plan, guard.known)
+    guard.isIntact = isIntact
     const rebuilds = await warnAboutCollections(session, 'restore', toRebuild)
     const changedIndexes = await warnAboutIndexes(session, 'restore', changes)
     const summary = (counts: Counts): Restored => ({
@@ -156,11 +160,11 @@ export async function restoreBackup(session: Session, options: RestoreOptions): 
     const result = summary(await execute(session, plan))
     await removeCheckpoints(options.superseded, cluster)
     await report({ phase: 'finished', keys: result.created ?? result.keys, deleted: result.deleted ?? 0 })
-    if (!result.different) return result
-    // Another writer has changed keys during the restore.
-    const afterwards = await inconsistentCollections(session.context, session, plan, true)
-    const disturbed = await warnAboutCollections(session, 'restore', afterwards.toRebuild)
-    return { ...result, ...(disturbed.length > 0 && { inconsistentCollections: disturbed }) }
+    // Another writer may have changed keys, or used a collection, during the restore.
+    const changed = result.different && (await inconsistentCollections(session.context, session, plan, undefined, true))
+    const disturbed = new Set([...(changed ? changed.toRebuild : []), ...guard.unready]).difference(new Set(toRebuild))
+    const all = [...rebuilds, ...(await warnAboutCollections(session, 'restore', [...disturbed]))]
+    return { ...result, ...(all.length > 0 && { inconsistentCollections: all }) }
   } finally {
     await sorted.close()
   }

@@ -7,20 +7,21 @@
 import { Readable } from 'node:stream'
 import type { Key } from '../../../shard-map/index.ts'
 import { BACKUP_STATUS_PREFIX } from '../../../src/base/index.ts'
-import { RecordCursor } from '../../../src/chunks/index.ts'
+import { RecordCursor, RecordPacker } from '../../../src/chunks/index.ts'
 import { type BuildOptions, type BuiltDirectory, buildDirectory } from '../../../src/node/index.ts'
 import { DataStoreError, LogStoreError } from '../../../src/storage/index.ts'
 import { CliError, type Context, EXIT, printable, write } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
 import { SHARD_BYTES } from '../../transfer/bulk/presplit.ts'
+import { KnownTotals, newGeneration, withUnreadyTotals } from '../../transfer/collections/known-totals.ts'
 import { warnAboutCollections, warnAboutIndexes } from '../../transfer/collections/rebuild-warning.ts'
 import { floorAbove } from '../../transfer/raise-revisions.ts'
 import { onInterruption } from '../interruption.ts'
 import { isEmptyBackup, keysOf } from '../manifest.ts'
 import { CorruptBackup } from '../metadata-file.ts'
-import { FileChecker, selectedPartitions } from './contents.ts'
-import { inconsistentCollections } from './inconsistent-collections.ts'
-import { chunksOf, extentOf, type Partition, without } from './partitions.ts'
+import { FileChecker, readContents, selectedPartitions } from './contents.ts'
+import { inconsistentCollections, isWhole } from './inconsistent-collections.ts'
+import { chunksOf, definitionsAmong, extentOf, type Partition, without } from './partitions.ts'
 import type { Restored, RestoreOptions } from './restore-backup.ts'
 import { SortedChanges } from './sorted-changes.ts'
 
@@ -42,7 +43,11 @@ export async function restoreToDirectory(context: Context, options: DirectoryOpt
   /** Runs once the directory is claimed. The directory is published only if this completes. */
   async function* records(): AsyncGenerator<Buffer> {
     const partitions = await selectedPartitions(source, selection, sorted, (_, file) => checker.read(file))
-    const keys = yield* restorableChunks(context, options, partitions, interrupted)
+    const isPartial = options.isSalvage && (await losesRecords(context, options))
+    const totals = new KnownTotals()
+    const isIntact = (name: Key): boolean => !isPartial && isWhole(selection, name)
+    const prepare = (chunk: Buffer): Buffer => withoutInexactTotals(chunk, totals, isIntact)
+    const keys = yield* restorableChunks(context, options, partitions, prepare, interrupted)
     const lost = checker.lostOf(keys)
     if (lost !== 0 && !options.isSalvage)
       throw new CorruptBackup(`${source.location} has ${keys} keys, but lists ${keys + lost}; nothing was restored`)
@@ -86,6 +91,7 @@ async function* restorableChunks(
   context: Context,
   { source, selection }: DirectoryOptions,
   partitions: readonly Partition[],
+  prepare: (records: Buffer) => Buffer,
   interrupted: () => void,
 ): AsyncGenerator<Buffer, number> {
   const { manifest } = source
@@ -100,7 +106,7 @@ async function* restorableChunks(
     const chunks: AsyncIterable<Buffer> = Readable.from(chunksOf(partitions), { highWaterMark: CHUNKS_AHEAD })
     for await (const records of chunks) {
       interrupted()
-      yield statusPrefix === undefined ? records : without(records, keysWithPrefix(records, statusPrefix))
+      yield prepare(statusPrefix === undefined ? records : without(records, keysWithPrefix(records, statusPrefix)))
       keys += extentOf(records).keys
       bytes += records.length
       await progress.show({ keys, bytes, fraction: keys / Math.max(1, expected) })
@@ -109,6 +115,32 @@ async function* restorableChunks(
   } finally {
     await progress.clear()
   }
+}
+
+/** A definition precedes its records, so a salvage must know its losses beforehand. */
+async function losesRecords(context: Context, options: DirectoryOptions): Promise<boolean> {
+  const sorted = new SortedChanges()
+  try {
+    return (await readContents(context, options, sorted)).lost > 0
+  } finally {
+    await sorted.close()
+  }
+}
+
+/** Gives a new, unready generation to the totals of each collection that is not intact. */
+function withoutInexactTotals(records: Buffer, totals: KnownTotals, isIntact: (name: Key) => boolean): Buffer {
+  const inexact = new Set<Key>()
+  for (const put of definitionsAmong(records)) {
+    const name = totals.definedBy(put)
+    if (name !== undefined && !isIntact(name)) inexact.add(put.key)
+  }
+  if (inexact.size === 0) return records
+  const packer = new RecordPacker(records.length)
+  for (const cursor = new RecordCursor(records); cursor.next();) {
+    const { key, value } = cursor
+    packer.add(key, inexact.has(key) ? withUnreadyTotals(value, newGeneration()) : value, 0, cursor.expiresIn)
+  }
+  return packer.finish()
 }
 
 function keysWithPrefix(records: Buffer, prefix: Key): Set<Key> {

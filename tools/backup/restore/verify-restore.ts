@@ -13,6 +13,7 @@ import { mismatchesOf, type Put } from '../../transfer/batches.ts'
 import { putsOfRecords } from '../../transfer/bulk/ingest.ts'
 import { inParallel } from '../../transfer/bulk/parallel.ts'
 import { type RangeChecksums, rangeChecksums } from '../../transfer/bulk/read-chunks.ts'
+import type { TotalsGuard } from '../../transfer/collections/totals-guard.ts'
 import { closeSnapshot, isSnapshotLost, takeSnapshot } from '../../transfer/snapshot.ts'
 import { withoutJobs } from './jobs.ts'
 import { type Partition, without } from './partitions.ts'
@@ -42,6 +43,7 @@ interface VerifyOptions {
   readonly keys: number
   readonly concurrency: number
   readonly skipped: ReadonlySet<Key>
+  readonly guard: TotalsGuard
   readonly interrupted: () => void
 }
 
@@ -49,7 +51,7 @@ interface VerifyOptions {
 export async function verifyRestore(
   session: Session,
   partitions: readonly RestoredPartition[],
-  { keys: total, concurrency, skipped, selection, startedMs, interrupted }: VerifyOptions,
+  { keys: total, concurrency, skipped, guard, selection, startedMs, interrupted }: VerifyOptions,
 ): Promise<number> {
   const progress = new ProgressLine(session.context, 'compared')
   const snapshot = await takeSnapshot(session, latin1ToBytes(selection.into)).catch((error: unknown) => {
@@ -108,6 +110,7 @@ export async function verifyRestore(
           ({ ttlSeconds }) => !isMatch || ttlSeconds !== undefined,
         )
         const mismatches = await mismatchesOf(session, unverified, lane.client)
+        for (const { key } of mismatches) guard.markDifferent(key)
         different += mismatches.filter(mustExist).length
         await verified(chunk)
       }

@@ -1,5 +1,5 @@
 /**
- * The two phases of a restore. The first writes and verifies the data, and the second writes the jobs of queues. Workers
+ * The two phases of a restore. The first writes and verifies the data, with the definitions of totals last, and the second writes the jobs of queues. Workers
  * change the data as soon as they receive a job, so a restore that has reached the second phase never repeats the first.
  */
 import type { Key } from '../../../shard-map/index.ts'
@@ -9,6 +9,7 @@ import { ProgressLine } from '../../cli/progress.ts'
 import { BATCH_OPS_MAX, type Put, splitBatches, type Write, writeBatch, writeOnce } from '../../transfer/batches.ts'
 import { ingestPuts, ingestRecords, putsOfRecords } from '../../transfer/bulk/ingest.ts'
 import { inParallel, serialised } from '../../transfer/bulk/parallel.ts'
+import type { TotalsGuard } from '../../transfer/collections/totals-guard.ts'
 import { isUserKey, keyAfter } from '../../transfer/keys.ts'
 import { unexpired } from '../../transfer/remaining-ttl.ts'
 import { scanPages } from '../../transfer/scan.ts'
@@ -17,7 +18,7 @@ import { pairsOf } from './compare.ts'
 import type { ContentOptions, Contents } from './contents.ts'
 import { jobsIn, withoutJobs } from './jobs.ts'
 import { createAbsent } from './kept-keys.ts'
-import { extentOf, without } from './partitions.ts'
+import { definitionsAmong, extentOf, without } from './partitions.ts'
 import type { Progress, RestoreCheckpoint, Totals } from './restore-checkpoint.ts'
 import { type RestoredChunk, type RestoredPartition, verifyRestore } from './verify-restore.ts'
 
@@ -33,11 +34,14 @@ export interface Plan extends ContentOptions, Contents {
   readonly skipped: ReadonlySet<Key>
   readonly checkpoint: RestoreCheckpoint
   readonly resumed: Progress | undefined
+  readonly guard: TotalsGuard
 }
 
 interface LoadOptions extends Contents {
   readonly concurrency: number
-  readonly skipped: ReadonlySet<Key>
+  /** Receives the keys of the definitions that the guard withholds. */
+  readonly skipped: Set<Key>
+  readonly guard: TotalsGuard
   readonly interrupted: () => void
   readonly send: (records: Buffer, client: HttpClient) => Promise<void>
   /** Receives, in place of `send`, the records before `done`. */
@@ -53,8 +57,10 @@ interface LoadOptions extends Contents {
  */
 async function loadData(
   session: Session,
-  { partitions, counts, done, keys: total, concurrency, skipped, send, countExpired, save, interrupted }: LoadOptions,
+  options: LoadOptions,
 ): Promise<readonly (RestoredPartition & { readonly jobs: number })[]> {
+  const { partitions, counts, done, keys: total, concurrency, skipped, guard } = options
+  const { send, countExpired, save, interrupted } = options
   const progress = new ProgressLine(session.context, 'restored', done)
   let before = 0
   const loads = partitions.map((read, index) => {
@@ -72,14 +78,22 @@ async function loadData(
       for await (const records of load.read()) {
         const extent = extentOf(records)
         const span = { start: extent.first, end: keyAfter(extent.last) }
-        const { data, jobs } = withoutJobs(records)
+        // A record whose id resembles a job is written after its definition.
+        const { data, jobs } = withoutJobs(records, (key) => guard.markDifferent(key))
         load.jobs += jobs
+        // Another lane has the definitions of the collections in which this file begins.
+        if (load.chunks.length === 0 && load.position > 0) await guard.lookUp(extent.first)
+        for (const key of guard.withhold(definitionsAmong(data))) skipped.add(key)
         const written = without(data, skipped)
         const checksum = checksumOfRecords(written)
         const ttlChecksum = extent.hasTtl ? checksumOfRecords(written, 'expiring') : undefined
         load.chunks.push({ span, keys: extent.keys, bytes: records.length, checksum, ttlChecksum })
         const unwritten = Math.min(extent.keys, load.position + extent.keys - done)
-        if (unwritten > 0 && data.length > 0) await send(written, lane.client)
+        if (unwritten > 0 && data.length > 0)
+          await guard.around(
+            () => putsOfRecords(written),
+            () => send(written, lane.client),
+          )
         else if (extent.hasTtl) countExpired(written)
         load.position += extent.keys
         if (unwritten > 0) {
@@ -184,17 +198,25 @@ export async function writeRecords(session: Session, plan: Plan, interrupted: ()
         await writeOnce(session, await withoutExpired(puts), false)
   }
   const countExpired = (records: Buffer) => dropExpired(putsOfRecords(records, startedMs))
-  const options = { ...plan, done, send, countExpired, interrupted }
+  const options = { ...plan, skipped: new Set(plan.skipped), done, send, countExpired, interrupted }
   const jobOptions = (jobs: number) => ({
     ...options,
-    send: sendJobs,
+    send: (records: Buffer) =>
+      plan.guard.around(
+        () => putsOfRecords(records),
+        () => sendJobs(records),
+      ),
     save: (position: number) => save(position, { jobs, totals }),
   })
   if (jobPhase !== undefined) await loadJobs(session, jobPhase.jobs, jobOptions(jobPhase.jobs))
   else {
     const loaded = await loadData(session, { ...options, save })
     if (mode === 'replace') totals.deleted += await deleteExtraKeys(session, plan, interrupted)
-    if (mode !== 'if-absent') totals.different = await verifyRestore(session, loaded, { ...options, startedMs })
+    const verify = () => verifyRestore(session, loaded, { ...options, startedMs })
+    if (mode !== 'if-absent') totals.different = await verify()
+    else if (plan.guard.needsVerification) await verify()
+    const published = await plan.guard.publish(mode === 'if-absent')
+    if (mode === 'if-absent') totals.created += published
     const jobs = loaded.reduce((sum, partition) => sum + partition.jobs, 0)
     const partitions = loaded.filter((partition) => partition.jobs > 0).map(({ read }) => read)
     if (jobs > 0) await loadJobs(session, jobs, { ...jobOptions(jobs), partitions, done: keys - jobs })
@@ -207,7 +229,11 @@ async function deleteExtraKeys(session: Session, plan: Plan, interrupted: () => 
   let deleted = 0
   const deletes: Write[] = []
   const flush = async (): Promise<void> => {
-    for (const batch of splitBatches(deletes.splice(0))) deleted += await writeBatch(session, batch, false)
+    for (const batch of splitBatches(deletes.splice(0)))
+      deleted += await plan.guard.around(
+        () => batch,
+        () => writeBatch(session, batch, false),
+      )
   }
   const pages = scanPages(session, { span: plan.selection.target, keysOnly: true })
   let compared = 0

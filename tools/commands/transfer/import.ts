@@ -313,7 +313,7 @@ async function putLines(
   // A killed import may have written one batch after its last checkpoint.
   let isCompared = isResumed
   const isIngested = !ifAbsent && (size ?? 0) >= LARGE_FILE_BYTES
-  const collections = await collectionWarner(session, progress, ifAbsent)
+  const collections = await collectionKeeper(session, progress, ifAbsent)
   const startedMs = resumedMs ?? session.context.clock.wallMs()
   try {
     for await (const batch of batchesOf(
@@ -321,13 +321,15 @@ async function putLines(
       { warn: warnOnce(session), startedMs },
       isIngested ? CHUNK_PUTS_MAX : undefined,
     )) {
-      await collections.warn(batch.puts)
-      const live = unexpired(batch.puts, session.context.clock.wallMs())
+      const prepared = await collections.prepare(batch.puts)
+      const live = unexpired(prepared, session.context.clock.wallMs())
       // A line that has run out must still supersede an earlier value, so it is written for one second.
-      const due = ifAbsent ? live : batch.puts
+      const due = ifAbsent ? live : prepared
       const puts = isCompared ? await mismatchesOf(session, due) : due
       isCompared = false
-      const written = await (isIngested ? ingestPuts(session, puts) : writeBatch(session, puts, ifAbsent))
+      const written = await collections.write(prepared, () =>
+        isIngested ? ingestPuts(session, puts) : writeBatch(session, puts, ifAbsent),
+      )
       const created = Math.max(0, written - (due.length - live.length))
       keys += created
       skipped += live.length - created
@@ -369,25 +371,43 @@ async function putLines(
   return { file, lines: linesDone, keys, skipped, expired, ...collections.summary() }
 }
 
-/** Call `warn` before each batch is written. */
-async function collectionWarner(session: Session, progress: ProgressLine, ifAbsent: boolean) {
+/** Warns about the collections that the batches touch, and guards their totals. `prepare` returns the puts to `write`. */
+async function collectionKeeper(session: Session, progress: ProgressLine, ifAbsent: boolean) {
   const { CollectionFinder } = await import('../../transfer/collections/finder.ts')
   const { compareIndexes, definitionsIn } = await import('../../transfer/collections/index-changes.ts')
-  const finder = new CollectionFinder(session)
+  const { collectionOf } = await import('../../transfer/collections/names.ts')
+  const { TotalsGuard } = await import('../../transfer/collections/totals-guard.ts')
+  const guard = new TotalsGuard(session)
+  const finder = new CollectionFinder(session, guard.known)
   // The finder returns a collection at its first key, and its definition may follow in a later batch.
   const stored = new Map<Key, Uint8Array | undefined>()
+  const warned = new Set<Key>()
   const rebuilds: Rebuild[] = []
   const changedIndexes: ChangedIndexes[] = []
+  const warn = async (names: readonly Key[]): Promise<void> => {
+    const fresh = [...new Set([...names.map(collectionOf), ...guard.unready])].filter((name) => !warned.has(name))
+    guard.unready.clear()
+    for (const name of fresh) warned.add(name)
+    if (fresh.length > 0) await progress.clear()
+    rebuilds.push(...(await warnAboutCollections(session, 'import', fresh)))
+  }
   return {
-    async warn(puts: readonly Put[]): Promise<void> {
+    async prepare(puts: readonly Put[]): Promise<readonly Put[]> {
       const touched = await finder.find(puts)
-      for (const { name, definition } of touched) stored.set(name, definition)
-      const occupied = touched.flatMap(({ name, isOccupied }) => (isOccupied ? name : []))
+      // The indexes of a partition are those of its master, which a rebuild gives it again.
+      for (const { name, definition } of touched) if (collectionOf(name) === name) stored.set(name, definition)
+      const prepared = guard.withoutReadyTotals(puts)
+      await warn(touched.flatMap(({ name, isOccupied }) => (isOccupied ? name : [])))
       const written = ifAbsent ? [] : definitionsIn(puts)
       const changes = written.flatMap(([name, indexes]) => compareIndexes(name, stored.get(name), indexes))
-      if (occupied.length + changes.length > 0) await progress.clear()
-      rebuilds.push(...(await warnAboutCollections(session, 'import', occupied)))
+      if (changes.length > 0) await progress.clear()
       changedIndexes.push(...(await warnAboutIndexes(session, 'import', changes)))
+      return prepared
+    },
+    async write(puts: readonly Put[], send: () => Promise<number>): Promise<number> {
+      const written = await guard.around(() => puts, send)
+      await warn([])
+      return written
     },
     summary: () => ({
       ...(rebuilds.length > 0 && { inconsistentCollections: rebuilds }),

@@ -7,41 +7,51 @@
  * separators cost no request. Import this file dynamically, because it loads the recipes.
  */
 import type { Key } from '../../../shard-map/index.ts'
-import { LIMITS, latin1ToBytes } from '../../../src/base/index.ts'
+import { latin1ToBytes } from '../../../src/base/index.ts'
 import type { KeySpan } from '../../../src/protocol/index.ts'
-import { DEFINITION, RECORDS, RESERVED } from '../../../src/recipes/collection/index.ts'
+import { DEFINITION, RECORDS } from '../../../src/recipes/collection/index.ts'
 import { CliError, keyOf, type Session } from '../../cli/index.ts'
 import { withRetries } from '../../cli/retry.ts'
 import { BATCH_OPS_MAX, type Put, sendBatch, throwFirstFailure } from '../batches.ts'
 import { spanOf } from '../keys.ts'
 import { scanPages } from '../scan.ts'
+import type { KnownTotals } from './known-totals.ts'
+import { definitionIn, mastersOf, namesIn } from './names.ts'
 
 /** Bounds the memory for names that turned out not to be collections. */
 const OTHER_NAMES_MAX = 10_000
-const PARTS = [RECORDS, RESERVED]
 const SPLIT_CODES = ['PERMISSION_DENIED', 'BATCH_TOO_LARGE', 'VALUE_TOO_LARGE']
 
 export interface TouchedCollection {
   readonly name: Key
-  /** The cluster has its definition, or records under its name. */
+  /** The cluster has its definition, or records under its name. With totals, any key under its name counts. */
   readonly isOccupied: boolean
   /** The definition in the cluster. */
   readonly definition: Uint8Array | undefined
 }
 
+export interface Entry {
+  readonly value: Uint8Array
+  readonly revision: number
+}
+
 export class CollectionFinder {
+  /** The stored definitions of the collections whose partitions were touched. */
+  readonly masters = new Map<Key, Uint8Array | undefined>()
   readonly #session: Session | undefined
+  readonly #totals: KnownTotals
   readonly #found = new Set<Key>()
   readonly #others = new Set<Key>()
 
-  /** Without a session, the puts are written into an empty cluster. */
-  constructor(session: Session | undefined) {
+  /** Without a session, the puts are written into an empty cluster. `totals` receives every definition. */
+  constructor(session: Session | undefined, totals: KnownTotals) {
     this.#session = session
+    this.#totals = totals
   }
 
   /**
    * Call it before the puts are written, with the names of any other possible collections. It returns each collection
-   * once, and skips those that the token cannot read.
+   * and partition once, and skips those that the token cannot read.
    */
   async find(puts: readonly Put[], more: readonly Key[] = []): Promise<TouchedCollection[]> {
     if (this.#others.size > OTHER_NAMES_MAX) this.#others.clear()
@@ -49,15 +59,26 @@ export class CollectionFinder {
     const defined = new Set<Key>()
     for (const { key, value } of puts) {
       for (const name of namesIn(key)) {
+        const isDefined = key === name + DEFINITION && definitionIn(value) !== undefined
+        if (isDefined) this.#totals.add(name, value)
         if (this.#found.has(name)) continue
-        if (key === name + DEFINITION && isDefinition(value)) defined.add(name)
+        if (isDefined) defined.add(name)
         if (defined.has(name) || !this.#others.has(name)) unknown.add(name)
       }
     }
     const session = this.#session
-    const stored = new Map(session && (await inParts([...unknown], (names) => withDefinition(session, names))))
+    const masters = mastersOf([...unknown]).filter((name) => !this.masters.has(name))
+    const stored = new Map<Key, Uint8Array>()
+    const names = [...new Set([...unknown, ...masters])]
+    for (const [name, { value }] of session === undefined ? [] : await readEntries(session, names, DEFINITION)) {
+      if (definitionIn(value) !== undefined) stored.set(name, value)
+      this.#totals.add(name, value)
+    }
+    for (const name of masters) this.masters.set(name, stored.get(name))
     const fresh = [...defined].filter((name) => !stored.has(name))
-    const occupied = new Set(session && (await inParts(fresh, (names) => withRecords(session, names))))
+    // Any group key or position that is left would become a part of a restored total.
+    const prefixOf = (name: Key): Key => name + (this.#totals.has(name) ? '/' : RECORDS)
+    const occupied = new Set(session && (await inParts(fresh, (names) => withKeys(session, names, prefixOf))))
     const touched: TouchedCollection[] = []
     for (const name of unknown) {
       if (stored.has(name) || defined.has(name)) {
@@ -67,31 +88,6 @@ export class CollectionFinder {
     }
     return touched
   }
-}
-
-function* namesIn(key: Key): Generator<Key> {
-  for (const part of PARTS)
-    for (let at = key.indexOf(part, 1); at !== -1; at = key.indexOf(part, at + 1))
-      if (key[at - 1] !== '/' && at + DEFINITION.length <= LIMITS.keyBytesMax) yield key.slice(0, at)
-}
-
-/** An id can end like the key of a definition. This accepts later formats, whose collections need a rebuild too. */
-function isDefinition(value: Uint8Array | undefined): boolean {
-  try {
-    const { format, indexes } = JSON.parse(Buffer.from(value ?? []).toString())
-    return typeof format === 'number' && Array.isArray(indexes)
-  } catch {
-    // The value is not a JSON object.
-    return false
-  }
-}
-
-/** The names of the possible collections of which the prefix covers only a part. */
-export function enclosingNames(prefix: Key): Key[] {
-  // `orders/i` already excludes the indexes, but `orders/` does not.
-  const slash = Math.max(0, prefix.lastIndexOf('/'))
-  const begun = PARTS.find((part) => slash < prefix.length - 1 && part.startsWith(prefix.slice(slash)))
-  return [...namesIn(begun === undefined ? prefix : prefix.slice(0, slash) + begun)]
 }
 
 /** Bisects a request that is too large, or that one name outside the token's prefixes has failed as a whole. */
@@ -110,21 +106,24 @@ async function inParts<Item>(
   return [...(await inParts(names.slice(0, half), select)), ...(await inParts(names.slice(half), select))]
 }
 
-function withDefinition(session: Session, names: readonly Key[]): Promise<(readonly [Key, Uint8Array | undefined])[]> {
-  const gets = names.map((name) => ({ kind: 'get', key: name + DEFINITION }) as const)
-  return withRetries(session, async (untilMs) => {
-    const results = await sendBatch(session, gets, { untilMs })
-    throwFirstFailure(results)
-    return names.flatMap((name, index) => {
-      const result = results[index]
-      return result?.ok === true && isDefinition(result.value) ? [[name, result.value] as const] : []
-    })
-  })
+/** Reads the key `name + suffix` of each name, and omits those that are absent or that the token cannot read. */
+export function readEntries(session: Session, all: readonly Key[], suffix = ''): Promise<(readonly [Key, Entry])[]> {
+  return inParts(all, (names) =>
+    withRetries(session, async (untilMs) => {
+      const gets = names.map((name) => ({ kind: 'get', key: name + suffix }) as const)
+      const results = await sendBatch(session, gets, { untilMs })
+      throwFirstFailure(results)
+      return names.flatMap((name, index) => {
+        const { value, revision = 0 } = results[index]?.ok === true ? results[index] : {}
+        return value === undefined ? [] : [[name, { value, revision }] as const]
+      })
+    }),
+  )
 }
 
 /** A skip scan, which takes one request if the range around all the names is empty. */
-async function withRecords(session: Session, names: readonly Key[]): Promise<Key[]> {
-  const prefixes = names.map((name) => name + RECORDS).sort()
+async function withKeys(session: Session, names: readonly Key[], prefixOf: (name: Key) => Key): Promise<Key[]> {
+  const prefixes = names.map(prefixOf).sort()
   const end = prefixes
     .map((prefix) => spanOf(latin1ToBytes(prefix)).end)
     .sort()
@@ -133,7 +132,7 @@ async function withRecords(session: Session, names: readonly Key[]): Promise<Key
   for (let start = prefixes[0]; start !== undefined;) {
     const key = await firstKey(session, { start, end })
     if (key === undefined) break
-    occupied.push(...names.filter((name) => key.startsWith(name + RECORDS)))
+    occupied.push(...names.filter((name) => key.startsWith(prefixOf(name))))
     start = prefixes.find((prefix) => prefix > key)
   }
   return occupied

@@ -42,7 +42,7 @@ export async function warnAboutCollections(
   for (const name of names) {
     const { key, keyEncoding } = jsonKey(latin1ToBytes(name))
     const command = session.suggest(collectionCommand('rebuild', name))
-    const text = `this ${work} can leave the indexes of the collection ${displayKey(name)} inconsistent; afterwards, run:`
+    const text = `this ${work} can leave the indexes of the collection ${displayKey(name)} inconsistent, and its totals not ready; afterwards, run:`
     await write(session.context.stderr, `warning: ${text}\n  ${command}\n`)
     rebuilds.push({ name: key, ...(keyEncoding && { keyEncoding }), command })
   }
