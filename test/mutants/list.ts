@@ -36,6 +36,7 @@ import { PAUSE_MUTANTS } from './pause-mutants.ts'
 import { PLACEMENT_MUTANTS } from './placement-mutants.ts'
 import { PROGRESS_MUTANTS } from './progress-mutants.ts'
 import { REBUILD_MUTANTS } from './rebuild-mutants.ts'
+import { RESTORED_TOTAL_MUTANTS } from './restored-total-mutants.ts'
 import { SERVICE_MUTANTS } from './service-mutants.ts'
 import { SETTINGS_MUTANTS } from './settings-mutants.ts'
 import { SNAPSHOT_MUTANTS } from './snapshot-mutants.ts'
@@ -78,6 +79,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...COLLECTION_MUTANTS,
   ...PARTITION_MUTANTS,
   ...TOTAL_MUTANTS,
+  ...RESTORED_TOTAL_MUTANTS,
   ...CLIENT_MUTANTS,
   ...PAUSE_MUTANTS,
   ...EXTENDED_MUTANTS,

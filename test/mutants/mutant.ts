@@ -69,6 +69,7 @@ export type Area =
   | 'backup origins'
   | 'certificates'
   | 'undo'
+  | 'restored totals'
   | 'restored TTLs'
   | 'resume'
   | 'transfer'
@@ -289,6 +290,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/identity/cluster/revocations.test.ts',
   ],
   audit: ['test/features/audit/table.test.ts', 'test/features/audit/audit-log.test.ts'],
+  'restored totals': ['test/tools/backup/restore/totals.core.test.ts'],
   'collection commands': ['test/tools/commands/collection/collection.core.test.ts'],
   browsers: ['test/gateway/middleware/cors.test.ts'],
   'private files': ['test/node/private-files.core.test.ts'],

@@ -5,7 +5,7 @@ import { type Client, type RequestOptions, RouterClient } from '../../client/ind
 import type { Exchange } from '../../gateway/index.ts'
 import type { KvOperation } from '../../machine/index.ts'
 import { clusterReplaced, errorValue, FlotillaError } from '../../protocol/index.ts'
-import { DEFINITION, possibleOwners, TextCollection } from '../../recipes/collection/index.ts'
+import { DEFINITION, possibleOwners, splitPartitionName, TextCollection } from '../../recipes/collection/index.ts'
 import type { CallOptions, Router, TxnRequest } from '../../router/index.ts'
 
 /** A cached collection saves a read of its definition. */
@@ -107,6 +107,17 @@ export async function isNested(exchange: Exchange, fullName: string): Promise<bo
   const options = exchange.callOptions({ timeoutMs: exchange.remainingMs })
   const found = await exchange.services.router.getMany(keys, { ...options, consistency: 'linearizable' })
   return found.some((each) => each !== undefined)
+}
+
+/** Whether the name is a partition's. A write would give an absent one a definition that its collection rejects. */
+export async function isPartition(exchange: Exchange, fullName: string): Promise<boolean> {
+  const collection = splitPartitionName(fullName)?.collection
+  if (collection === undefined) return false
+  const key = collection + DEFINITION
+  if (exchange.grant?.covers(key) === false) return true
+  const options = exchange.callOptions({ timeoutMs: exchange.remainingMs })
+  const [master] = await exchange.services.router.getMany([key], { ...options, consistency: 'linearizable' })
+  return master !== undefined
 }
 
 function isRead(method: keyof Router, request: unknown): boolean {

@@ -5,7 +5,7 @@ import { toDeclared } from './declarations.ts'
 import { Catalog } from './definition.ts'
 import { count, find, list, type Reader, scan } from './queries.ts'
 import type { Query } from './query-range.ts'
-import { checkDepth, recordText } from './record-json.ts'
+import { checkDepth, fieldOf, parseRecord, recordText } from './record-json.ts'
 import { type Decode, Records } from './records.ts'
 import { sourceOf } from './sources.ts'
 import type { MaintenanceOptions, Page, RecordTtl, StoredRecord } from './types.ts'
@@ -21,6 +21,8 @@ export interface TextWriteOptions extends RequestOptions, RecordTtl {
 export class TextCollection {
   readonly #catalog: Catalog
   readonly #decode: Decode<string>
+  /** Whether a definition without partitions was found, so that an absent record costs no further request. */
+  #isPlain = false
 
   constructor(client: Client, name: string) {
     this.#catalog = new Catalog(client, name, toDeclared({}))
@@ -37,7 +39,10 @@ export class TextCollection {
     options?: ReadOptions,
   ): Promise<{ readonly text: string; readonly revision: number; readonly expiresIn?: number } | undefined> {
     const entry = await this.#catalog.client.getEntry(this.#catalog.layout.record(id), options)
-    if (entry === undefined) return undefined
+    if (entry === undefined) {
+      if (!this.#isPlain) await this.#rejectPartitioned(options)
+      return undefined
+    }
     const { value, revision, expiresIn } = entry
     return { text: await this.#decode(id, value), revision, ...(expiresIn !== undefined && { expiresIn }) }
   }
@@ -50,8 +55,10 @@ export class TextCollection {
     await this.#write('put', id, encode(text).next, options)
   }
 
-  del(id: string, options: Omit<TextWriteOptions, 'ttl' | 'keepTtl'> = {}): Promise<boolean> {
-    return this.#write('del', id, () => undefined, options)
+  async del(id: string, options: Omit<TextWriteOptions, 'ttl' | 'keepTtl'> = {}): Promise<boolean> {
+    const existed = await this.#write('del', id, () => undefined, options)
+    if (!existed && !this.#isPlain) await this.#rejectPartitioned(options)
+    return existed
   }
 
   async putMany(
@@ -66,7 +73,9 @@ export class TextCollection {
   }
 
   async list(query: Query & ReadOptions): Promise<Page<string>> {
-    return await list(this.#reader(query), query)
+    const page = await list(this.#reader(query), query)
+    if (page.items.length === 0 && query.index === undefined) await this.#rejectPartitioned(query)
+    return page
   }
 
   async *scan(query: Omit<Query, 'cursor'> & ReadOptions): AsyncIterable<StoredRecord<string>> {
@@ -74,7 +83,19 @@ export class TextCollection {
   }
 
   async count(query: Omit<Query, 'cursor' | 'limit'> & ReadOptions): Promise<number> {
-    return await count(this.#reader(query), query)
+    const found = await count(this.#reader(query), query)
+    if (found === 0 && query.index === undefined) await this.#rejectPartitioned(query)
+    return found
+  }
+
+  /** A read by id does not meet the definition, and would find a partitioned collection empty. */
+  async #rejectPartitioned(options: ReadOptions = {}): Promise<void> {
+    const { layout } = this.#catalog
+    const [definition] = await sourceOf(this.#catalog, options).getMany([layout.definition])
+    const isPartitioned = fieldOf(parseRecord(definition), 'partitionBy') !== undefined
+    this.#isPlain = definition !== undefined && !isPartitioned
+    if (isPartitioned)
+      throw invalidArgument(`${layout.title} is partitioned`, 'use a Collection that declares partitionBy')
   }
 
   #reader(options: ReadOptions): Reader<string> {

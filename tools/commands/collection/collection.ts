@@ -36,12 +36,12 @@ export function addCollection(parent: Command, registry: Registry): void {
     .addHelpText('after', examples('flotilla collection ls', 'flotilla collection check orders'))
   collection
     .command('ls')
-    .description('list the collections and their indexes')
+    .description('list the collections with their indexes and totals')
     .argument('[prefix]', 'search only the keys with this prefix; required with a token that has prefixes')
     .option('--key-base64', 'decode the prefix from base64')
     .addHelpText(
       'after',
-      `${examples('flotilla collection ls', 'flotilla collection ls tenant/7/')}\n\nIt scans the keys, except the records and entries of the collections that it finds.`,
+      `${examples('flotilla collection ls', 'flotilla collection ls tenant/7/')}\n\nIt scans the keys, except the records, entries and partitions of the collections that it finds.`,
     )
     .action(async (text: string | undefined, { keyBase64 }: Flags, command: Command) => {
       const prefix = argumentBytes('the prefix', text ?? '', keyBase64 === true)
@@ -60,12 +60,12 @@ export function addCollection(parent: Command, registry: Registry): void {
     )
   add(
     'check',
-    'compare the indexes of a collection with its records; exit code 1 if they differ',
-    'The check works under load, changes nothing, and needs only the role read. It also fails on duplicates of unique\nvalues, on records that cannot be indexed, and on indexes that are not built.',
+    'compare the indexes and totals of a collection with its records; exit code 1 if they differ',
+    'The check works under load, changes nothing, and needs only the role read. It also fails on duplicates of unique\nvalues, on records that cannot be indexed, and on indexes and totals that are not built. It covers all partitions;\nfor one, give its prefix without the final slash.',
   )
   add(
     'rebuild',
-    'repair the indexes of a collection, for example after raw puts, an import or a partial restore',
+    'repair the indexes and totals of a collection, for example after raw puts, an import or a partial restore',
     'The rebuild works under load, and can be interrupted and run again. It changes no record, so duplicates of unique\nvalues and records that cannot be indexed remain. It lists them, and the exit code is then 1.',
   )
   addIndexCommands(collection, registry)

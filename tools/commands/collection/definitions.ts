@@ -2,12 +2,22 @@
  * Finds collections by their stored definitions. A full name is a namespace followed by the name of a collection.
  *
  * A collection owns the keys under `NAME/_ix/` and `NAME/id/`. They contain ids, which can be any text, so one that ends
- * like a definition is not another collection. All other keys under `NAME/` may belong to nested collections.
+ * like a definition is not another collection. A partitioned one also owns `NAME/p/`. All other keys under `NAME/` may
+ * belong to nested collections.
  */
 import type { Key } from '../../../shard-map/index.ts'
 import { type CollectionName, latin1ToBytes, splitCollectionName } from '../../../src/base/index.ts'
 import type { KeySpan } from '../../../src/protocol/index.ts'
-import { DEFINITION, possibleOwners, RECORDS, RESERVED } from '../../../src/recipes/collection/index.ts'
+import {
+  DEFINITION,
+  fieldOf,
+  PARTITIONS,
+  parseRecord,
+  possibleOwners,
+  RECORDS,
+  RESERVED,
+  splitPartitionName,
+} from '../../../src/recipes/collection/index.ts'
 import { CliError, displayKey, EXIT, jsonKey, keyOf, keyPath, type Session, UsageError } from '../../cli/index.ts'
 import { withRetries } from '../../cli/retry.ts'
 import { keyAfter, spanOf } from '../../transfer/keys.ts'
@@ -45,6 +55,38 @@ export async function requireCollection(session: Session, fullName: Key): Promis
   throw new CliError(EXIT.notFound, 'KEY_NOT_FOUND', message, ['flotilla collection ls'], hint)
 }
 
+interface Partition {
+  readonly collection: NamedCollection
+  readonly partitionBy: string
+  readonly partition: string
+}
+
+/** Returns undefined unless the name is a partition's, which may lack its copy of the definition, or its master. */
+export async function findPartition(session: Session, fullName: Key): Promise<Partition | undefined> {
+  const path = splitPartitionName(fullName)
+  const parts = path && splitCollectionName(path.collection)
+  if (path === undefined || parts === undefined) return undefined
+  const stored =
+    (await readCollection(session, fullName)) ??
+    (await readCollection(session, path.collection).catch(absentOn('PERMISSION_DENIED')))
+  const partitionBy = partitionByOf(stored)
+  if (partitionBy === undefined) return undefined
+  return { collection: { fullName: path.collection, ...parts }, partitionBy, partition: path.partition }
+}
+
+export function partitionByOf(stored: StoredCollection | undefined): string | undefined {
+  const field = fieldOf(parseRecord(stored?.definition), 'partitionBy')
+  return typeof field === 'string' ? field : undefined
+}
+
+/** For a command that would find no records in a master, or store them where its collection does not look. */
+export async function rejectPartitioned(session: Session, fullName: Key, stored?: StoredCollection): Promise<void> {
+  const isPartition = (await findPartition(session, fullName)) !== undefined
+  if (!isPartition && partitionByOf(stored) === undefined) return
+  const message = `${displayKey(fullName)} is ${isPartition ? 'a partition' : 'partitioned'}, which this command does not support`
+  throw new CliError(EXIT.usage, 'INVALID_ARGUMENT', message, [], 'use Collection with partitionBy in a program')
+}
+
 /** For a command that creates the collection if it does not exist. */
 export async function writableCollection(
   session: Session,
@@ -54,7 +96,9 @@ export async function writableCollection(
   if (parts === undefined) throw new UsageError('the name of a collection must end with UTF-8 text')
   if (await isOwned(session, `${fullName}/`))
     throw new UsageError(`${displayKey(fullName)} lies among the records or index entries of another collection`)
-  return { fullName, ...parts, isNew: (await readCollection(session, fullName)) === undefined }
+  const stored = await readCollection(session, fullName)
+  await rejectPartitioned(session, fullName, stored)
+  return { fullName, ...parts, isNew: stored === undefined }
 }
 
 /** Yields the collections whose definitions have the prefix, in key order. */
@@ -76,7 +120,8 @@ export async function* scanCollections(
       if (found === undefined) continue
       // The definition of an enclosing collection may lie outside the prefix.
       if (await isOwned(session, `${found.fullName}/`.slice(0, span.start.length + RESERVED.length))) continue
-      owned.push(...[RESERVED, RECORDS].map((part) => found.fullName + part))
+      const parts = [RESERVED, RECORDS, ...(partitionByOf(found) === undefined ? [] : [PARTITIONS])]
+      owned.push(...parts.map((part) => found.fullName + part))
       yield found
     }
     await onPage(keys.length)

@@ -21,7 +21,7 @@ import {
 import { ProgressLine } from '../../cli/progress.ts'
 import { snapshotPages } from '../../transfer/snapshot.ts'
 import { printSummary } from './connection.ts'
-import { jsonName, requireCollection } from './definitions.ts'
+import { jsonName, rejectPartitioned, requireCollection } from './definitions.ts'
 import { exportedLine } from './record-format.ts'
 
 const WARNINGS_MAX = 20
@@ -37,7 +37,7 @@ export async function exportRecords(session: Session, fullName: Key, path: strin
   const { format, context } = session
   if (path === undefined && (format === 'csv' || format === 'json'))
     throw new UsageError('collection export writes only ndjson')
-  await requireCollection(session, fullName)
+  await rejectPartitioned(session, fullName, await requireCollection(session, fullName))
   const { skipped } = await (path === undefined
     ? writeLines(session, fullName, context.stdout.isTTY === true, (text) => writeOrEnd(context.stdout, text))
     : exportToFile(session, fullName, path))

@@ -24,7 +24,7 @@ import {
 } from '../../cli/index.ts'
 import { collectionCommand } from '../../transfer/collections/rebuild-warning.ts'
 import { idsOf, printSummary, withClient, withProgress } from './connection.ts'
-import { jsonName, requireCollection, writableCollection } from './definitions.ts'
+import { jsonName, rejectPartitioned, requireCollection, writableCollection } from './definitions.ts'
 
 export interface IndexFlags {
   readonly unique?: true
@@ -78,6 +78,7 @@ export async function addIndex(
 
 export async function dropIndex(session: Session, fullName: Key, index: string): Promise<void> {
   const stored = await requireCollection(session, fullName)
+  await rejectPartitioned(session, fullName, stored)
   const existed = await withClient(session, stored, dropCommand(fullName, index), (client, options) =>
     new Collection(client, stored.name).dropIndex(index, options),
   )

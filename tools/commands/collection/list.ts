@@ -13,8 +13,19 @@ import {
 import { ProgressLine } from '../../cli/progress.ts'
 import { type JsonName, jsonName, type StoredCollection, scanCollections } from './definitions.ts'
 
+interface Total {
+  readonly name: string
+  readonly by: readonly string[]
+  readonly per?: Readonly<Record<string, string>>
+  readonly sum: readonly string[]
+  readonly ready: boolean
+}
+
 interface Row extends JsonName {
   readonly indexes: readonly Omit<Index, 'generation'>[]
+  /** These two are present only if the collection has them. */
+  readonly totals?: readonly Total[]
+  readonly partitionBy?: string
   /** Why the definition is unusable. */
   readonly error?: string
 }
@@ -24,11 +35,15 @@ const NAME: Column<Row> = {
   value: ({ name }) => name,
   show: ({ name, keyEncoding }) => displayKeyForInput(keyOf({ key: name, keyEncoding })),
 }
+const TOTALS: Column<Row> = { name: 'totals', value: ({ totals }) => totals?.map(totalText).join('; ') }
+const PARTITION_BY: Column<Row> = { name: 'partitionBy', value: ({ partitionBy }) => partitionBy }
 const COLUMNS: readonly Column<Row>[] = [
   NAME,
   { name: 'keyEncoding', value: ({ keyEncoding }) => keyEncoding },
   { name: 'indexes', value: indexesText },
   { name: 'error', value: ({ error }) => error },
+  TOTALS,
+  PARTITION_BY,
 ]
 
 export async function listCollections(session: Session, prefix: Uint8Array): Promise<void> {
@@ -52,26 +67,40 @@ export async function listCollections(session: Session, prefix: Uint8Array): Pro
     name: 'indexes',
     value: (row) => printable(row.error === undefined ? indexesText(row) || '-' : `error: ${row.error}`),
   }
+  const used = [TOTALS, PARTITION_BY]
+    .filter((column) => collections.some((row) => column.value(row) !== undefined))
+    .map(({ name, value }): Column<Row> => ({ name, value: (row) => printable(String(value(row) ?? '-')) }))
   await session.print({
     document: { collections },
     items: collections,
     columns: COLUMNS,
-    table: () => (collections.length === 0 ? 'no collections' : formatTable(collections, [NAME, indexes])),
+    table: () => (collections.length === 0 ? 'no collections' : formatTable(collections, [NAME, indexes, ...used])),
     raw: `${JSON.stringify({ collections })}\n`,
   })
 }
 
 function rowOf({ fullName, name, definition }: StoredCollection): Row {
   try {
-    const { indexes } = parseDefinition(definition, name)
+    const { indexes, partitionBy } = parseDefinition(definition, name)
+    const totals = indexes.flatMap(({ name, fields, total, ready }) =>
+      total ? { name, by: fields, ...total, ready } : [],
+    )
     return {
       ...jsonName(fullName),
-      indexes: indexes.map(({ generation: _, ...index }) => index),
+      indexes: indexes.flatMap(({ generation: _, ...index }) => (index.total ? [] : index)),
+      ...(totals.length > 0 && { totals }),
+      ...(partitionBy !== undefined && { partitionBy }),
     }
   } catch (error) {
     if (!(error instanceof FlotillaError)) throw error
     return { ...jsonName(fullName), indexes: [], error: error.message }
   }
+}
+
+function totalText({ name, by, per = {}, sum, ready }: Total): string {
+  const fields = by.map((field) => (Object.hasOwn(per, field) ? `${field} per ${per[field]}` : field))
+  const traits = [sum.length > 0 && `sum (${sum.join(', ')})`, !ready && 'not built']
+  return [`${name} (${fields.join(', ')})`, ...traits.filter(Boolean)].join(' ')
 }
 
 function indexesText({ indexes }: Row): string {

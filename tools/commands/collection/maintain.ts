@@ -1,15 +1,27 @@
 /** `flotilla collection check` and `rebuild`: run `Collection` on the stored definition, and report what it found. */
 import type { Key } from '../../../shard-map/index.ts'
-import { type CheckResult, Collection } from '../../../src/recipes/collection/index.ts'
-import { type Column, formatDetails, printable, type Session, write } from '../../cli/index.ts'
+import { latin1ToBytes } from '../../../src/base/index.ts'
+import { type CheckResult, Collection, RECORDS } from '../../../src/recipes/collection/index.ts'
+import {
+  CliError,
+  type Column,
+  displayKey,
+  EXIT,
+  formatDetails,
+  printable,
+  type Session,
+  write,
+} from '../../cli/index.ts'
 import { collectionCommand } from '../../transfer/collections/rebuild-warning.ts'
+import { spanOf } from '../../transfer/keys.ts'
+import { hasKey } from '../../transfer/scan.ts'
 import { withClient, withProgress } from './connection.ts'
-import { type JsonName, jsonName, requireCollection, type StoredCollection } from './definitions.ts'
+import { findPartition, type JsonName, jsonName, partitionByOf, requireCollection } from './definitions.ts'
 
 type Action = 'check' | 'rebuild'
 
 interface Report extends JsonName, CheckResult {
-  /** Whether the indexes now agree with the records. */
+  /** Whether the indexes and totals now agree with the records. */
   readonly ok: boolean
 }
 
@@ -22,7 +34,7 @@ const COLUMNS: readonly Column<Report>[] = [
     name,
     value: (report: Report) => report[name],
   })),
-  ...(['duplicates', 'invalid', 'unbuilt'] as const).map((name) => ({
+  ...(['duplicates', 'invalid', 'unbuilt', 'wrongTotals', 'divergedPartitions'] as const).map((name) => ({
     name,
     value: (report: Report) => report[name].length,
   })),
@@ -30,9 +42,10 @@ const COLUMNS: readonly Column<Report>[] = [
 
 /** Prints the result, and returns whether the indexes now agree with the records. */
 export async function maintain(session: Session, action: Action, fullName: Key): Promise<boolean> {
-  const result = await run(session, action, await requireCollection(session, fullName))
-  const { missing, extra, duplicates, invalid, unbuilt } = result
-  const ok = (action === 'check' ? missing + extra : 0) + duplicates.length + invalid.length + unbuilt.length === 0
+  const result = await run(session, action, fullName)
+  const { missing, extra, duplicates, invalid, unbuilt, wrongTotals, divergedPartitions } = result
+  const repairable = missing + extra + wrongTotals.length + divergedPartitions.length
+  const ok = (action === 'check' ? repairable : 0) + duplicates.length + invalid.length + unbuilt.length === 0
   const report: Report = { ...jsonName(fullName), ok, ...result }
   await session.print({
     document: report,
@@ -46,16 +59,31 @@ export async function maintain(session: Session, action: Action, fullName: Key):
   return ok
 }
 
-function run(session: Session, action: Action, stored: StoredCollection): Promise<CheckResult> {
-  return withClient(session, stored, collectionCommand(action, stored.fullName), (client, options) =>
-    withProgress(session, action === 'check' ? 'checked' : 'rebuilt', (progress) =>
-      new Collection(client, stored.name)[action]({ ...options, ...progress }),
-    ),
+/** Adopts the stored `partitionBy`. The name of a partition selects only that partition. */
+async function run(session: Session, action: Action, fullName: Key): Promise<CheckResult> {
+  const { collection, partitionBy, partition } =
+    (await findPartition(session, fullName)) ?? (await wholeCollection(session, fullName))
+  return await withClient(session, collection, collectionCommand(action, fullName), (client, options) =>
+    withProgress(session, action === 'check' ? 'checked' : 'rebuilt', (progress) => {
+      const whole = new Collection(client, collection.name, partitionBy === undefined ? {} : { partitionBy })
+      return (partition === undefined ? whole : whole.partition(partition))[action]({ ...options, ...progress })
+    }),
   )
 }
 
+async function wholeCollection(session: Session, fullName: Key) {
+  const collection = await requireCollection(session, fullName)
+  const partitionBy = partitionByOf(collection)
+  if (partitionBy !== undefined && (await hasKey(session, spanOf(latin1ToBytes(fullName + RECORDS)), () => true))) {
+    const message = `${displayKey(fullName)} is partitioned, but has records outside its partitions`
+    const hint = 'a partition that is restored under another name must keep the end of its prefix, from /p/ on'
+    throw new CliError(EXIT.precondition, 'PRECONDITION_FAILED', message, [], hint)
+  }
+  return { collection, partitionBy, partition: undefined }
+}
+
 function textOf(action: Action, report: Report, rebuild: string): string {
-  const { ok, records, entries, missing, extra, duplicates, invalid, unbuilt } = report
+  const { ok, records, entries, missing, extra, duplicates, invalid, unbuilt, wrongTotals, divergedPartitions } = report
   const isCheck = action === 'check'
   const count = ({ length }: readonly unknown[]): string => `${length}${length < LISTED_MAX ? '' : ' or more'}`
   const summary = formatDetails([
@@ -67,15 +95,24 @@ function textOf(action: Action, report: Report, rebuild: string): string {
     ['invalid records', count(invalid)],
   ])
   const quoted = (id: string): string => JSON.stringify(id)
+  const place = ({ partition }: { readonly partition?: string }): string =>
+    partition === undefined ? '' : `partition ${quoted(partition)}: `
   const findings = [
     ...duplicates.map(
-      ({ index, ids }) => `index ${index}: the records ${ids.map(quoted).join(', ')} have the same value`,
+      ({ index, ids, ...rest }) =>
+        `${place(rest)}index ${index}: the records ${ids.map(quoted).join(', ')} have the same value`,
     ),
     ...invalid.map(
-      ({ index, id, message }) =>
-        `${index === undefined ? '' : `index ${index}: `}the record ${quoted(id)} is invalid: ${message}`,
+      ({ index, id, message, ...rest }) =>
+        `${place(rest)}${index === undefined ? '' : `index ${index}: `}the record ${quoted(id)} is invalid: ${message}`,
     ),
     ...unbuilt.map((index) => `index ${index} is not built`),
+    ...wrongTotals.map(
+      ({ total, ...rest }) => `${place(rest)}total ${total} ${isCheck ? 'differs' : 'differed'} from the records`,
+    ),
+    ...divergedPartitions.map(
+      (partition) => `${place({ partition })}its indexes and totals ${isCheck ? 'are' : 'were'} not the collection's`,
+    ),
   ]
   const failure =
     duplicates.length + invalid.length > 0

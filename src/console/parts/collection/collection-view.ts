@@ -27,6 +27,8 @@ interface Index {
   readonly ignoreCase?: true
   readonly defaults?: object
   readonly types?: object
+  /** A total is stored among the indexes, but cannot list records. */
+  readonly total?: object
   readonly generation: string
   readonly ready: boolean
   /** The number of records that a build has passed. */
@@ -193,9 +195,10 @@ async function readRecords(client: Client, body: string): Promise<RecordPage> {
 
 async function readIndexes(client: Client, collection: string): Promise<readonly Index[]> {
   const definition = await fetchDefinition(client, utf8Bytes(collection))
-  const indexes = definition === undefined ? [] : memberOf(definition, 'indexes')
-  if (!Array.isArray(indexes) || !indexes.every(isIndex))
+  const stored = definition === undefined ? [] : memberOf(definition, 'indexes')
+  if (!Array.isArray(stored) || !stored.every(isIndex))
     throw new Failure('the definition of the collection is malformed', 'INVALID_VALUE', 412)
+  const indexes = stored.filter(({ total }) => total === undefined)
   if (indexes.every(({ ready }) => ready)) return indexes
   const builds = `${collection}/_ix/build/`
   const { items } = await client.json<{ items: Entry[] }>(`kv?prefix=${percentText(utf8Bytes(builds))}`)

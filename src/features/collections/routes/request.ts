@@ -21,7 +21,7 @@ import {
   rejection,
   validated,
 } from '../../../gateway/index.ts'
-import { isNested } from '../client.ts'
+import { isNested, isPartition } from '../client.ts'
 import { type Action, REQUESTS } from './schemas.ts'
 
 /** The limit of a body apart from its record. It has room for a name, an id and a cursor that are fully escaped. */
@@ -56,6 +56,14 @@ export async function readRequest<Name extends Action>(
   const target = targetOf(exchange, fields)
   if (record !== undefined && (await isNested(exchange, boundField(fields, 'collection') ?? '')))
     throw invalidArgument('the collection lies among the records or index entries of another collection')
+  if (
+    (record !== undefined || action === 'del') &&
+    (await isPartition(exchange, boundField(fields, 'collection') ?? ''))
+  )
+    throw invalidArgument(
+      'the collection must not be a partition',
+      'Write with a Collection that declares partitionBy.',
+    )
   if (record !== undefined) values.value = checkedRecord(record.text, recordBytesMax)
   else
     for (const { name, text } of jsonMembers(body)) if (QUERY_VALUES.includes(name)) values[name] = parseExactJson(text)

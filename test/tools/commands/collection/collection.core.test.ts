@@ -11,7 +11,16 @@ import { type RunOptions, run } from '../../../support/cli/run.ts'
 import { startStore } from '../../../support/cluster/running-store.ts'
 
 const INDEXES = { city: { fields: ['city', 'age'] }, email: { fields: ['email'], unique: true } } as const
-const CLEAN = { ok: true, missing: 0, extra: 0, duplicates: [], invalid: [], unbuilt: [] }
+const CLEAN = {
+  ok: true,
+  missing: 0,
+  extra: 0,
+  duplicates: [],
+  invalid: [],
+  unbuilt: [],
+  wrongTotals: [],
+  divergedPartitions: [],
+}
 const EMPTY_DEFINITION = { format: 1, indexes: [], dropped: [] }
 const user = (i: number) => ({ city: 'Oslo', age: i, email: `${i}@example.org` })
 
