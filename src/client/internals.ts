@@ -49,8 +49,8 @@ export interface CommitHooks extends Tx {
   readonly requestOptions: () => RequestOptions
   /** Reads the keys, which include any namespace, and rejects unless they have these revisions. */
   requireLease(...checks: Pick<Lease, 'key' | 'revision'>[]): Promise<void>
-  /** The keys with this prefix whose last buffered write is a put. Both have one character per byte. */
-  putKeys(prefix: string): string[]
+  /** The keys with this prefix that it has put or incremented. Both have one character per byte. */
+  writtenKeys(prefix: string): string[]
   /** Makes the commit wait for `work`, and fail with it. */
   defer(work: Promise<void>): void
   readonly afterCommit: (() => void)[]

@@ -229,9 +229,9 @@ export class Attempt extends TxBase implements CommitHooks {
     if (checks.some(({ key, revision }) => this.#reads.get(toKey(key))?.revision !== revision)) throw leaseLost()
   }
 
-  putKeys(prefix: Key): Key[] {
+  writtenKeys(prefix: Key): Key[] {
     return [...this.#writes].flatMap(([key, writes]) =>
-      key.startsWith(prefix) && writes.at(-1)?.op === 'put' ? key : [],
+      key.startsWith(prefix) && writes.at(-1)?.op !== 'delete' ? key : [],
     )
   }
 

@@ -14,7 +14,7 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
     id: 'partitions: mark a copy ready beside a record',
     area: 'partitions',
     file: 'src/recipes/collection/partitions.ts',
-    before: '      ...(isEmpty ? [{ prefix: this.layout.prefix, holds: [] }] : []),\n',
+    before: '      ...(contents ? [contents] : []),\n',
     after: '',
     breaks: 'a copy is ready at once only if its partition is empty',
   },

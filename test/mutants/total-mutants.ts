@@ -142,7 +142,7 @@ export const TOTAL_MUTANTS: readonly Mutant[] = [
     id: 'totals: keep a wrong total in a rebuild',
     area: 'totals',
     file: 'src/recipes/collection/maintenance.ts',
-    before: ' && !wrong.includes(index.name)',
+    before: ' || (repairs && wrong.includes(name))',
     after: '',
     breaks: 'rebuild makes a total exact',
   },

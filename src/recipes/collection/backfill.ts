@@ -382,6 +382,6 @@ export function indexFailed(
 export function wasDropped(index: Index): FlotillaError {
   return invalidArgument(
     `${titleOf(index)} was dropped while it was being built`,
-    'dropIndex does that, and so does a write that it cannot index from code that does not declare it; build() again names that record',
+    'dropIndex does that, and so does a write that it cannot index from code that does not declare it; build() again names that record. A restore or an import restarts a total',
   )
 }

@@ -10,7 +10,7 @@ import { type Batch, isTooLarge, reporter, retrying, walk } from './batches.ts'
 import type { Catalog, Stored } from './definition.ts'
 import { type Copy, inLanes, Master } from './partitions.ts'
 import { own } from './record-json.ts'
-import type { MaintenanceOptions, RecordTtl } from './types.ts'
+import type { MaintenanceOptions, NewRecords, RecordTtl } from './types.ts'
 import { tryPredicted, type Write, type Written, writeAlone } from './writes.ts'
 
 const RUN_RECORDS_MAX = LIMITS.batchOpsMax - 1
@@ -67,6 +67,7 @@ export class BulkWriter {
       const run = writes.slice(this.done, this.done + size)
       const isGuess = olds.length > 0
       const results = await retrying(catalog, this.#options, (request) => attempt(run, request)).catch((error) => {
+        if (this.#options.signal?.aborted) throw error
         if (!isTooLarge(error) || run.length === 1) throw stoppedAt(catalog, present(run[0], 'a write').id, error)
         this.#sizeMax = Math.ceil(run.length / 2)
         return undefined
@@ -85,13 +86,11 @@ export class BulkWriter {
   }
 }
 
-type Records<Input> = Iterable<readonly [string, Input]> | AsyncIterable<readonly [string, Input]>
-
-/** Returns the numbers of records that were given and written. `encode` returns the write of a value and about its length, or throws. */
+/** Returns the numbers of records given and written. `encode` returns the write of a value and about its length, or throws. */
 export async function writeMany<Input>(
   catalog: Catalog,
   call: 'putMany' | 'createMany',
-  records: Records<Input>,
+  records: NewRecords<Input>,
   encode: (value: Input) => { readonly next: Write['next']; readonly chars: number },
   { onProgress, ttl, ...options }: MaintenanceOptions & RecordTtl,
 ): Promise<{ readonly done: number; readonly written: number }> {

@@ -45,7 +45,7 @@ import { checkSelection, clear, DEL_WHERE_FIELDS, delWhere } from './deletes.ts'
 import { build, check, dropIndex } from './maintenance.ts'
 import { Copy, Master, newCatalog, sumOverParts } from './partitions.ts'
 import { find, list, QUERY_FIELDS } from './queries.ts'
-import type { Query } from './query-range.ts'
+import { captured, type Query } from './query-range.ts'
 import { Records } from './records.ts'
 import { type Source, sourceOf } from './sources.ts'
 import { groups, TOTAL_QUERY_FIELDS, total } from './total-queries.ts'
@@ -65,6 +65,7 @@ import type {
   InPartition,
   ListQuery,
   MaintenanceOptions,
+  NewRecords,
   Page,
   PartitionedReader,
   PartitionedTx,
@@ -87,9 +88,6 @@ import { writeAlone } from './writes.ts'
 
 const WRITE_OPTIONS = ['ttl', 'ifHolding', ...REQUEST_OPTIONS]
 const READ_FIELDS = { ...QUERY_FIELDS, ...TOTAL_QUERY_FIELDS, partitions: [] }
-
-type NewRecords<Input> =
-  Iterable<readonly [id: string, value: Input]> | AsyncIterable<readonly [id: string, value: Input]>
 
 /** One partition of a collection. `build` and `dropIndex` of the whole collection change its indexes and totals. */
 export type Partition<
@@ -160,7 +158,7 @@ export class Collection<
 
   /** Yields the name of each partition that has been written and not cleared, in an order that has no meaning. */
   async *partitions(options: ReadOptions = {}): AsyncIterable<string> {
-    yield* this.#calls.partitions(await this.#sourceFor('partitions', options, []))
+    yield* this.#calls.partitions((await this.#open('partitions', options, [])).source)
   }
 
   /** Returns the record, or undefined if it does not exist. */
@@ -195,8 +193,9 @@ export class Collection<
   async find(index: string, fields: unknown, options: ReadOptions = {}): Promise<StoredRecord<Value> | undefined> {
     toCallOptions('get', options)
     const reader = this.#calls.reader('find', sourceOf(this.#catalog, options))
+    const { where } = captured({ where: fields })
     await this.#catalog.verify(options)
-    return await find(reader, index, fields)
+    return await find(reader, index, where)
   }
 
   /**
@@ -204,8 +203,9 @@ export class Collection<
    * does not change meanwhile. In a transaction or a snapshot, the result is exact. `timeout` applies to each request.
    */
   list(this: Unpartitioned<PartitionBy>, query?: ListQuery<Input, Indexes> & ReadOptions): Promise<Page<Value>>
-  async list(query: ReadOptions = {}, ...extra: never[]): Promise<Page<Value>> {
-    return await list(this.#calls.reader('list', await this.#sourceFor('list', query, extra)), query as Query)
+  async list(given: ReadOptions = {}, ...extra: never[]): Promise<Page<Value>> {
+    const { source, query } = await this.#open('list', given, extra)
+    return await list(this.#calls.reader('list', source), query)
   }
 
   /**
@@ -218,13 +218,14 @@ export class Collection<
     query: ScanQuery<Input, Indexes> & ReadOptions = {},
     ...extra: never[]
   ): AsyncIterable<StoredRecord<Value> & InPartition<PartitionBy>> {
-    const records = this.#calls.scan(await this.#sourceFor('scan', query, extra), query as Query)
-    yield* records as AsyncIterable<StoredRecord<Value> & InPartition<PartitionBy>>
+    const { source, query: own } = await this.#open('scan', query, extra)
+    yield* this.#calls.scan(source, own) as AsyncIterable<StoredRecord<Value> & InPartition<PartitionBy>>
   }
 
   /** Returns the number of records that `scan` would yield. Its cost grows with that number, unlike that of `total`. */
   async count(query: CountQuery<Input, Indexes> & ReadOptions = {}, ...extra: never[]): Promise<number> {
-    return await this.#calls.count(await this.#sourceFor('count', query, extra), query as Query)
+    const { source, query: own } = await this.#open('count', query, extra)
+    return await this.#calls.count(source, own)
   }
 
   /**
@@ -237,12 +238,9 @@ export class Collection<
     name: Name,
     query?: GroupsQuery<Input, Totals[Name]> & ReadOptions,
   ): Promise<GroupPage<Input, Totals[Name]>>
-  async groups(name: string, query: ReadOptions = {}, ...extra: never[]): Promise<unknown> {
-    return await groups(
-      this.#calls.reader('groups', await this.#sourceFor('groups', query, extra)),
-      name,
-      query as Query,
-    )
+  async groups(name: string, given: ReadOptions = {}, ...extra: never[]): Promise<unknown> {
+    const { source, query } = await this.#open('groups', given, extra)
+    return await groups(this.#calls.reader('groups', source), name, query)
   }
 
   /**
@@ -253,9 +251,9 @@ export class Collection<
     name: Name,
     query?: TotalQuery<Input, Totals[Name]> & ReadOptions,
   ): Promise<Sums<Totals[Name]>>
-  async total(name: string, query: ReadOptions = {}, ...extra: never[]): Promise<unknown> {
-    const source = await this.#sourceFor('total', query, extra)
-    return await total({ catalog: this.#catalog, source }, name, query as Query)
+  async total(name: string, given: ReadOptions = {}, ...extra: never[]): Promise<unknown> {
+    const { source, query } = await this.#open('total', given, extra)
+    return await total({ catalog: this.#catalog, source }, name, query)
   }
 
   /** Adds a record. Rejects with PRECONDITION_FAILED and the `reason` `record-exists` or `unique-violation`. */
@@ -326,7 +324,7 @@ export class Collection<
     rejectArguments('delWhere', extra)
     rejectUnknownFields(query, 'delWhere', [...DEL_WHERE_FIELDS, ...REQUEST_OPTIONS])
     checkSelection(query as Query)
-    const { index, where, from, to, startsWith, ...options } = query as Query & RequestOptions
+    const { index, where, from, to, startsWith, ...options } = captured(query) as Query & RequestOptions
     toCallOptions('get', options)
     return await sumOverParts(this.#catalog, options, (part) =>
       delWhere(part, { index, where, from, to, startsWith }, options),
@@ -438,12 +436,21 @@ export class Collection<
     return writeMany(this.#catalog, call, records, this.#records.put, options)
   }
 
-  async #sourceFor(call: keyof typeof READ_FIELDS, query: ReadOptions, extra: readonly unknown[]): Promise<Source> {
+  async #open(
+    call: keyof typeof READ_FIELDS,
+    given: ReadOptions,
+    extra: readonly unknown[],
+  ): Promise<{ readonly source: Source; readonly query: Query }> {
     rejectArguments(call, extra)
-    rejectUnknownFields(query, call, [...READ_FIELDS[call], ...REQUEST_OPTIONS])
-    const source = sourceOf(this.#catalog, query)
-    await this.#catalog.verify(query)
-    return source
+    rejectUnknownFields(given, call, [...READ_FIELDS[call], ...REQUEST_OPTIONS])
+    // A stale definition could vouch for the keys of a total that has been dropped.
+    const source = sourceOf(
+      this.#catalog,
+      call in TOTAL_QUERY_FIELDS ? { ...given, consistency: 'linearizable' } : given,
+    )
+    const query = captured(given)
+    await this.#catalog.verify(given)
+    return { source, query }
   }
 
   #whole(call: string): Catalog {

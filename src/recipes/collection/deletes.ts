@@ -17,7 +17,7 @@ import { type Match, readPage } from './queries.ts'
 import type { Query } from './query-range.ts'
 import { parseRecord } from './record-json.ts'
 import { sourceOf } from './sources.ts'
-import { deleteEmptyGroups } from './totals.ts'
+import { deleteAllEmptyGroups, deleteEmptyGroups } from './totals.ts'
 import { entryChanges, readKeys, type Write, writeAlone } from './writes.ts'
 
 export const DEL_WHERE_FIELDS = ['index', 'where', 'from', 'to', 'startsWith']
@@ -125,8 +125,13 @@ export async function clear(catalog: Catalog, options: RequestOptions): Promise<
     { since, range: layout.allRecords, keysMax: keysMaxFor(since.definition.indexes), weigh, step },
     options,
   )
-  if (catalog instanceof Copy || catalog.latest.indexes.some(({ total }) => total))
-    await deleteRemains(catalog, since, options)
+  const totals = catalog.latest.indexes.filter(({ total }) => total)
+  if (catalog instanceof Copy || totals.length > 0)
+    await deleteRemains(catalog, since, options).catch(async (error: unknown) => {
+      if (!isTooLarge(error)) throw error
+      // The records spanned more shards than a transaction can show to be empty.
+      for (const total of totals) await deleteAllEmptyGroups(catalog, total, since, options)
+    })
   return deleted + writer.written
 }
 

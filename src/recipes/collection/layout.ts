@@ -100,8 +100,8 @@ export class Layout {
     return new Layout(this.name, this.#namespaceBytes, partition)
   }
 
-  /** The end of the records, which follow the definition and the entries. */
-  get end(): string {
+  /** The records follow the definition and the entries. */
+  get recordsEnd(): string {
     return `${this.records.slice(0, -1)}0`
   }
 

@@ -138,20 +138,22 @@ async function checkRecords(
   await walk(catalog, { ...entries, onDone: await counter('entries') }, options)
   counts.entries -= groupKeys
   const wrong = definition.indexes.some(({ total, ready }) => total && ready) ? await wrongTotals(catalog, options) : []
-  const unbuilt: string[] = []
-  for (const index of definition.indexes) {
+  const pending = definition.indexes.filter(({ name, ready }) => !ready || (repairs && wrong.includes(name)))
+  for (const index of repairs ? definition.indexes : []) {
     // The raw writes may have brought back records from before a change of the schema.
-    if (repairs) await retrying(catalog, options, (request) => catalog.client.del(layout.verifiedOf(index), request()))
-    if (repairs && index.total) {
-      if (!(await repairTotal(catalog, index, since, index.ready && !wrong.includes(index.name), options)))
-        unbuilt.push(index.name)
-      continue
-    }
-    if (index.ready) continue
-    if (repairs && pass.isComplete(index))
+    await retrying(catalog, options, (request) => catalog.client.del(layout.verifiedOf(index), request()))
+    if (index.total) await repairTotal(catalog, index, since, !pending.includes(index), options)
+    else if (!index.ready && pass.isComplete(index))
       await retrying(catalog, options, (next) => catalog.markReady(index, since, next))
-    else unbuilt.push(index.name)
   }
+  // A write may have dropped an index during its repair.
+  const { indexes } =
+    repairs && pending.length > 0
+      ? (await retrying(catalog, options, (request) => catalog.load(request()))).definition
+      : definition
+  const unbuilt = pending
+    .filter((index) => !indexes.some((each) => each.ready && isCopyOf(each, index)))
+    .map(({ name }) => name)
   for (const { name } of catalog.declared)
     if (!definition.indexes.some((each) => each.name === name) && counts.records > 0) unbuilt.push(name)
   const invalid = [...pass.invalid, ...missorted.found].slice(0, LISTED_MAX)
@@ -159,20 +161,17 @@ async function checkRecords(
   return { ...counts, ...found, duplicates: pass.duplicates, invalid, unbuilt, ...totals }
 }
 
-/** Returns whether the total is ready. Raw writes may also have disturbed a build, so that starts again too. */
+/** Raw writes may also have disturbed a build, so that starts again too. */
 async function repairTotal(
   catalog: Catalog,
   total: Index,
   since: Version,
   isExact: boolean,
   options: RequestOptions,
-): Promise<boolean> {
-  if (isExact) {
-    await deleteAllEmptyGroups(catalog, total, since, options)
-    return true
-  }
+): Promise<void> {
+  if (isExact) return await deleteAllEmptyGroups(catalog, total, since, options)
   await retrying(catalog, options, (request) => catalog.renew(total, since, request))
-  return (await fill(catalog, total, since, undefined, () => {}, options)).error === undefined
+  await fill(catalog, total, since, undefined, () => {}, options)
 }
 
 type Fault = 'missing' | 'extra'

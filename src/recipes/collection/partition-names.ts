@@ -2,13 +2,16 @@
 import { utf8DecodeLossy, utf8Encode } from '../../base/index.ts'
 
 export const PARTITIONS = '/p/'
-export const PARTITION_VALUES = 'a non-empty string or a safe integer'
+/** Escaped, a name still leaves most of a key for ids and fields. */
+const NAME_BYTES_MAX = 512
+export const PARTITION_VALUES = `a string of 1 to ${NAME_BYTES_MAX} bytes or a safe integer`
 const HASH_CHARS = 4
 
 /** Returns undefined unless the value can name a partition. */
 export function toPartitionName(value: unknown): string | undefined {
   if (Number.isSafeInteger(value)) return String(value)
-  return typeof value === 'string' && value !== '' && value.isWellFormed() ? value : undefined
+  if (typeof value !== 'string' || value === '' || !value.isWellFormed()) return undefined
+  return 3 * value.length <= NAME_BYTES_MAX || utf8Encode(value).length <= NAME_BYTES_MAX ? value : undefined
 }
 
 /** The prefix of a partition's keys, without its final slash. */

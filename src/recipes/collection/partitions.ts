@@ -20,7 +20,7 @@
  * - A record's partition cannot change (`writes.ts`).
  */
 import { LIMITS, present } from '../../base/index.ts'
-import { type Bytes, type Client, invalidArgument, type RequestOptions } from '../../client/index.ts'
+import { type Bytes, type Client, invalidArgument, type RequestOptions, type TxnCondition } from '../../client/index.ts'
 import { retrying } from './batches.ts'
 import { type Declaration, type Declared, isSameIndex } from './declarations.ts'
 import { Catalog, type Definition, definitionText, type Version } from './definition.ts'
@@ -159,8 +159,7 @@ export class Copy extends Catalog {
       const version = await this.load(request())
       if (this.isComplete(version.definition)) return version
       const master = await this.master.forWrites(request)
-      const isEmpty = await this.isEmpty({ prefix: this.layout.prefix }, request())
-      if (!(await this.#copy(master, version, isEmpty, request))) this.master.forget(master)
+      if (!(await this.#copy(master, version, await this.#contents(request), request))) this.master.forget(master)
     }
   }
 
@@ -171,19 +170,32 @@ export class Copy extends Catalog {
       const { master } = pass
       this.requireClusterOf(master)
       if (master.revision === 0) return version
-      const isDone =
-        version.revision === 0
-          ? await this.isEmpty({ prefix: this.layout.prefix }, request())
-          : haveSameIndexes(version.definition.indexes, master.definition.indexes)
+      const contents = version.revision === 0 ? await this.#contents(request) : undefined
+      const isDone = contents
+        ? 'holds' in contents
+        : haveSameIndexes(version.definition.indexes, master.definition.indexes)
       if (isDone) return version
-      if (await this.#copy(master, version, false, request)) continue
+      if (await this.#copy(master, version, contents, request)) continue
       const current = await this.master.load(request())
       this.requireClusterOf(master)
       pass.master = current
     }
   }
 
-  #copy(master: Version, version: Version, isEmpty: boolean, request: () => RequestOptions): Promise<boolean> {
+  /** For a partition without a copy, the condition that it is still empty, or that it still is not. */
+  async #contents(request: () => RequestOptions): Promise<TxnCondition> {
+    const { prefix } = this.layout
+    const [key] = await Array.fromAsync(this.client.keys({ ...request(), prefix, limit: 1 }))
+    return key === undefined ? { prefix, holds: [] } : { key, exists: true }
+  }
+
+  #copy(
+    master: Version,
+    version: Version,
+    contents: TxnCondition | undefined,
+    request: () => RequestOptions,
+  ): Promise<boolean> {
+    const isEmpty = contents !== undefined && 'holds' in contents
     const { indexes } = version.definition
     const copyOf = (index: Index): Index =>
       indexes.find((own) => isCopyOf(own, index)) ?? { ...index, generation: this.randomName(), ready: isEmpty }
@@ -194,7 +206,7 @@ export class Copy extends Catalog {
     }
     const conditions = [
       { key: this.master.layout.definition, revision: master.revision },
-      ...(isEmpty ? [{ prefix: this.layout.prefix, holds: [] }] : []),
+      ...(contents ? [contents] : []),
     ]
     const put = { op: 'put', key: this.layout.definition, value: definitionText(next) } as const
     return this.isInClusterOf(master) ? this.commit(version, conditions, [put], request()) : Promise.resolve(false)

@@ -357,7 +357,7 @@ async function confirm(
   return matches
 }
 
-function notReady({ title, details, partition }: Layout, index: Declaration): FlotillaError {
+export function notReady({ title, details, partition }: Layout, index: Declaration): FlotillaError {
   const remedy = partition === undefined ? 'call build() and wait for it' : 'call build(), or after a restore rebuild()'
   return new FlotillaError({
     code: 'INVALID_ARGUMENT',

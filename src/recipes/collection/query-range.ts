@@ -6,6 +6,7 @@ import type { Catalog } from './definition.ts'
 import { FIELD_TYPES } from './field-types.ts'
 import { startOfPeriod } from './groups.ts'
 import { encodeField, encodeTyped, kindOf, NULL_PART, titleOf, typeOfField } from './layout.ts'
+import { isJsonObject, mapFields, own } from './record-json.ts'
 
 const CHECKSUM_CHARS = 7
 const SHOWN_CHARS_MAX = 50
@@ -54,6 +55,18 @@ export interface Range {
 }
 
 type Keys = readonly [fixed: string, from: string | undefined, to: string | undefined]
+
+/** A caller may go on to change its query before the call has read it. An invalid part is left for its error. */
+export function captured(query: object): Query {
+  const copy = (value: unknown): unknown => (isDate(value) ? new Date(value) : value)
+  const { where, from, to } = query as Query
+  const fields = isFields(where) ? mapFields(Object.keys(where), (field) => copy(own(where, field))) : where
+  return { ...query, where: fields, from: copy(from), to: copy(to) }
+}
+
+function isFields(where: unknown): where is object {
+  return isJsonObject(where) && !(Symbol.iterator in where) && !isDate(where)
+}
 
 export function idRange(catalog: Catalog, query: Query): Range {
   const { where, from = '\0', to } = query
@@ -200,7 +213,7 @@ export function boundsOf(base: string, { fixed, from, to, after, reverse }: Rang
 /** `where` must have the first fields of the index. */
 export function whereTerms(index: Declaration, where: unknown): Term[] {
   const { fields } = index
-  if (typeof where !== 'object' || where === null || Array.isArray(where) || Symbol.iterator in where || isDate(where))
+  if (!isFields(where))
     throw invalidArgument(`the fields to match must be an object, such as { ${JSON.stringify(fields[0])}: value }`)
   const given = Object.keys(where)
   const unknown = given.find((field) => !fields.includes(field))

@@ -23,6 +23,7 @@ import { withField } from './schema-forms.ts'
 import type { InvalidRecord, MaintenanceOptions, Progress } from './types.ts'
 
 const SAMPLES = 3
+const SAMPLED_PARTITIONS_MAX = 10
 
 /**
  * Returns the error to report, if some records are not stored as the schema now reads them. With `hasJudgedAll`, the
@@ -40,8 +41,11 @@ export async function verifyIndex(
   const { onProgress: _, ...options } = all
   const { client, layout } = catalog
   const samples: unknown[] = []
-  for await (const part of catalog instanceof Master ? catalog.listPatiently(options) : [catalog])
-    if (samples.push(...(await retrying(part, options, (request) => samplesOf(part, index, request)))) >= SAMPLES) break
+  let parts = 0
+  for await (const part of catalog instanceof Master ? catalog.listPatiently(options) : [catalog]) {
+    samples.push(...(await retrying(part, options, (request) => samplesOf(part, index, request))))
+    if (samples.length >= SAMPLES || ++parts === SAMPLED_PARTITIONS_MAX) break
+  }
   const kinds = await normalisations(samples, index, reread)
   if (kinds.size === 0) return undefined
   const key = layout.verifiedOf(index)

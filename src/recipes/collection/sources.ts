@@ -89,7 +89,9 @@ export async function scanAtOnce(
   const { start, end = '' } = toRange(range)
   if (start >= end) return []
   const namespace = new KeyPrefix(scope.namespace)
-  return (await scope.scanAtOnce(namespace.range({ ...toRequest(options), ...range })))?.map(namespace.strip)
+  return (
+    await scope.scanAtOnce(namespace.range({ ...toRequest(options), ...range, consistency: 'linearizable' }))
+  )?.map(namespace.strip)
 }
 
 /** A snapshot of a range, with its `scan`. */

@@ -5,12 +5,12 @@
 import { bytesToLatin1, LIMITS, present, utf8DecodeLossy } from '../../base/index.ts'
 import { invalid } from '../../client/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
-import type { Declaration } from './declarations.ts'
+import { type Declaration, isSameIndex } from './declarations.ts'
 import { currentOf } from './definition.ts'
 import { decodeGroup, groupOfKey, keysOfGroup, sumsOf } from './groups.ts'
 import type { Index } from './layout.ts'
 import { inLanes, partsIn } from './partitions.ts'
-import { INDEX_CHANGED, LIMIT_DEFAULT, type Place, readChecked, toLimit, withReady } from './queries.ts'
+import { INDEX_CHANGED, LIMIT_DEFAULT, notReady, type Place, readChecked, toLimit, withReady } from './queries.ts'
 import { boundsOf, type Query, type Range, type Term, termsOf, toCursor } from './query-range.ts'
 import { type EntryRange, openSnapshot, type Row, scanAtOnce } from './sources.ts'
 import type { GroupPage, Sums } from './types.ts'
@@ -70,6 +70,8 @@ export async function total({ catalog, source }: Place, name: string, query: Que
       }
       return { found, result }
     })
+    // A reader that declares nothing takes each copy's word, and a total can have been replaced in only some.
+    if (fields && declaration && !isSameIndex(fields, declaration)) throw notReady(part.layout, declaration)
     fields = declaration
     addTo(sums, result)
   })

@@ -29,7 +29,7 @@ import { atOneInstant } from './sources.ts'
 import type { Progress } from './types.ts'
 import { readKeys } from './writes.ts'
 
-const BATCH_RECORDS_MAX = LIMITS.transactionFoundMax / 2
+const BATCH_RECORDS_MAX = LIMITS.transactionFoundMax
 /** Leaves room for the amounts of one more record, the position and the definition. */
 const INCREMENTS_MAX = LIMITS.batchOpsMax - SUMS_MAX - 3
 
@@ -45,7 +45,7 @@ export async function buildTotal(
   report: (progress: Omit<Progress, 'total'>) => void,
   options: RequestOptions,
 ): Promise<BuildResult> {
-  for (let limit = BATCH_RECORDS_MAX; ;) {
+  for (let limit = BATCH_RECORDS_MAX / 2; ;) {
     const counted = await retrying(catalog, options, (request) => {
       catalog.requireClusterOf(since)
       const options = request()
@@ -80,7 +80,9 @@ async function countBatch(
   options: RequestOptions,
 ): Promise<Counted> {
   const { layout } = catalog
-  const definition = catalog.decode(await tx.get(layout.definition))
+  // The generation is usually unchanged, so this also caches the position.
+  const [stored] = await tx.getMany([layout.definition, layout.progressOf(declared)])
+  const definition = catalog.decode(stored)
   const total = definition.indexes.find((each) => each.name === declared.name && isSameIndex(each, declared))
   if (total?.ready !== false) return 'ended'
   const position = layout.progressOf(total)
@@ -125,7 +127,7 @@ export function wrongTotals(catalog: Catalog, options: RequestOptions): Promise<
   const { layout, scope } = catalog
   const seed = scope.world.random.below(2 ** 32)
   return retrying(catalog, options, () =>
-    atOneInstant(catalog, { start: layout.definition, end: layout.end }, options, async (scan) => {
+    atOneInstant(catalog, { start: layout.definition, end: layout.recordsEnd }, options, async (scan) => {
       const [stored] = await Array.fromAsync(scan({ start: layout.definition, end: `${layout.definition}\0` }))
       const totals = catalog.decode(stored?.value).indexes.filter(({ total, ready }) => total && ready)
       const sums = totals.map((total) => ({ total, difference: 0n, isValid: true }))
@@ -156,7 +158,7 @@ function hashOf(key: string, seed: number): bigint {
   return BigInt((high >>> 11) * 2 ** 32 + (low >>> 0)) + 1n
 }
 
-/** Deletes the keys of those groups that have no records. A group that is written meanwhile stays. */
+/** Deletes the keys of those groups that have no records. If one is written meanwhile, its whole batch stays. */
 export async function deleteEmptyGroups(
   catalog: Catalog,
   total: Index,
@@ -165,7 +167,7 @@ export async function deleteEmptyGroups(
 ): Promise<void> {
   const { client } = catalog
   const all = [...groups].map((group) => keysOfGroup(total, group))
-  const groupsMax = Math.floor(LIMITS.batchOpsMax / keysOfGroup(total, '').length)
+  const groupsMax = Math.floor((LIMITS.batchOpsMax - 1) / keysOfGroup(total, '').length)
   while (all.length > 0) {
     const chosen = all.splice(0, groupsMax)
     await retrying(catalog, options, async (request) => {

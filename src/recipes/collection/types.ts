@@ -116,7 +116,7 @@ export type AnyTotals = {
   readonly [name: string]: { readonly by: readonly string[]; readonly sum?: readonly string[] }
 }
 
-/** Names a partition: a non-empty string, or a safe integer, which stands for its decimal text. */
+/** Names a partition: a string of 1 to 512 bytes, or a safe integer, which stands for its decimal text. */
 export type PartitionValue = string | number
 
 export interface CollectionOptions<Value, Indexes, Input, Totals = TotalDefinitions<Input>, PartitionBy = string> {
@@ -236,6 +236,9 @@ export interface GroupPage<Value = unknown, Total extends AnyTotals[string] = To
   /** Absent on the last page. It is safe in a URL. */
   readonly cursor?: string
 }
+
+export type NewRecords<Input> =
+  Iterable<readonly [id: string, value: Input]> | AsyncIterable<readonly [id: string, value: Input]>
 
 export interface CreateManyResult {
   readonly created: number

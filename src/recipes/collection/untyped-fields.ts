@@ -95,7 +95,7 @@ export class Probe {
     this.#source = hooks ? sourceOf(catalog, hooks.requestOptions()) : source
     this.#uncommitted = (prefix) => {
       const namespace = bytesToLatin1(catalog.scope.namespace)
-      const keys = hooks?.putKeys(namespace + bytesToLatin1(utf8Encode(prefix))) ?? []
+      const keys = hooks?.writtenKeys(namespace + bytesToLatin1(utf8Encode(prefix))) ?? []
       return keys.map((key) => utf8DecodeLossy(latin1ToBytes(key.slice(namespace.length))))
     }
   }

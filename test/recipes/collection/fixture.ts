@@ -89,6 +89,11 @@ export class Process {
     return this.#requests - before
   }
 
+  /** Delays the next request of this kind until `action` has completed. */
+  before(name: RequestName, action: () => unknown): void {
+    this.#hook = { name, action, skips: 0 }
+  }
+
   /** Runs `call`, and delays its first request of this kind, after `skips` others, until `action` has completed. */
   async interleave<T>(name: RequestName, action: () => unknown, call: () => Promise<T>, skips = 0): Promise<T> {
     this.#hook = { name, action, skips }

@@ -168,7 +168,9 @@ class Run {
     if (pages === undefined) {
       // Besides its default, an index may have only stale entries, of any type.
       const fallback = definition.defaults?.[fields[0] ?? '']
-      const isEmpty = records.values().every((record) => tuplesOf(record, definition).every(([first]) => first === fallback))
+      const isEmpty = records
+        .values()
+        .every((record) => tuplesOf(record, definition).every(([first]) => first === fallback))
       assert(isForeign || (isEmpty && this.#hasStaleEntries), JSON.stringify(query))
       this.outcomes.add('rejected')
       return

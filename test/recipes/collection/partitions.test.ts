@@ -58,7 +58,7 @@ collectionTest('any text or safe integer names a partition of its own', async ({
     ...TAKEN,
     details: { collection: 'events', partition: '7', index: 'ref', ids: ['1'] },
   })
-  for (const tenant of ['', '\ud800', 1.5, 2 ** 53, true, null, undefined, ['a']] as never[]) {
+  for (const tenant of ['', 'é'.repeat(257), '\ud800', 1.5, 2 ** 53, true, null, undefined, ['a']] as never[]) {
     assert.throws(() => events.partition(tenant), INVALID)
     await assert.rejects(events.put('1', { tenant }), { ...INVALID, message: /field tenant/ })
   }
@@ -445,4 +445,48 @@ collectionTest('clear deletes a copy only if the partition has no other key', as
       await assertClean(events)
     },
   )
+})
+
+collectionTest('a total is not added up across partitions that define it differently', async ({ db }) => {
+  const summing = (field: string) =>
+    new Collection(db, 'events', { partitionBy, totals: { s: { by: [], sum: [field] } } })
+  await summing('qty').put('1', { tenant: 'a', qty: 1, cents: 100 })
+  const backup = await dump(db, 'events/p/')
+  await summing('qty').clear()
+  await summing('qty').dropIndex('s')
+  await summing('cents').build()
+  await summing('cents').put('1', { tenant: 'b', qty: 1, cents: 100 })
+  for (const [key, value] of backup) await db.put(key, value)
+  await assert.rejects(bareOf(db).total('s'), NOT_READY)
+})
+
+collectionTest('a call reads its query before the caller can change it', async ({ db }) => {
+  for (const events of [
+    refsOf(db).partition('acme'),
+    new Collection<Usage, typeof REF>(db, 'plain', { indexes: REF }),
+  ]) {
+    await events.put('1', { tenant: 'acme', ref: 'a' })
+    const where = { ref: 'a' }
+    const calls = Promise.all([
+      events.find('ref', where),
+      events.list({ index: 'ref', where }),
+      events.count({ index: 'ref', where }),
+    ])
+    where.ref = 'b'
+    const [found, page, count] = await calls
+    assert.deepEqual([found?.id, idsOf(page), count], ['1', ['1'], 1])
+  }
+})
+
+collectionTest('a first write beside the clearing of its partition creates a ready copy', async ({ db, spawn }) => {
+  const process = spawn()
+  const other = partitionedOf(db)
+  await other.build()
+  const first = () => partitionedOf(process.db).put('2', usage(1, 1))
+  const create = async (): Promise<void> => {
+    await other.put('1', usage(1, 1))
+    process.before('txn', () => other.clear())
+  }
+  await process.interleave('scan', create, first)
+  assert.equal((await other.total('all')).count, 1)
 })

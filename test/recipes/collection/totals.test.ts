@@ -426,3 +426,33 @@ collectionTest('createMany never replaces a record', async ({ db }) => {
   }
   await assertExact(eventsOf(db))
 })
+
+collectionTest('more empty groups than one transaction can take are all deleted', async ({ db }) => {
+  const events = new Collection(db, 'events', { totals: DAILY })
+  await events.putMany(numbered(550).map((id) => [id, usage(1, 1, 'acme', id)] as const))
+  assert.equal(await events.delWhere({ from: 'u' }), 550)
+  assert.equal(await db.count({ prefix: 'events/' }), 1)
+})
+
+collectionTest('a transaction finds its own first group by another spelling of its time', async ({ db }) => {
+  const events = new Collection(db, 'events', { totals: { at: { by: ['at'] } } })
+  await db.transact(async (tx) => {
+    await events.in(tx).put('1', { at: new Date(day(1)) })
+    assert.equal((await events.in(tx).total('at', { where: { at: '2027-03-01T00:00:00Z' } })).count, 1)
+  })
+})
+
+collectionTest('a rebuild reports a total that a write has dropped during the recount', async ({ db, spawn }) => {
+  const process = spawn()
+  await eventsOf(db).put('1', usage(1, 1))
+  await db.json().put('events/id/1', usage(2, 1))
+  const old = new Collection(db, 'events')
+  const dropDaily = async (): Promise<void> => {
+    await old.dropIndex('all')
+    await old.put('2', usage(1, 0.5))
+  }
+  const events = new Collection(process.db, 'events')
+  // The first two transactions repair the index and renew the total.
+  const { unbuilt } = await process.interleave('txn', dropDaily, () => events.rebuild(), 2)
+  assert.deepEqual(unbuilt, ['daily'])
+})
