@@ -20,7 +20,7 @@ export const [EXACT, UNREADY] = ['exact', 'not ready'] as const
 
 export function collectionsIn(client: Client, namespace = 't/') {
   const db = client.namespace(namespace)
-  const plain = new Collection<Sale>(db, 'plain', { totals })
+  const plain = new Collection<Sale, Record<never, never>, Sale, typeof totals>(db, 'plain', { totals })
   const events = new Collection<Sale, Record<never, never>, Sale, typeof totals, 'tenant'>(db, 'events', {
     partitionBy: 'tenant',
     totals,
