@@ -126,9 +126,17 @@ export function classesOf(entry: IndexedShard, settings: PlanSettings): ShardCla
   return {
     irregular,
     large: statistics.bytes >= settings.split.bytes,
-    busy: ops >= settings.split.opsPerSecond,
+    busy: ops >= settings.split.opsPerSecond || mayNeedSpreading(statistics, settings),
     small: statistics.bytes <= settings.merge.bytes && ops <= settings.merge.opsPerSecond && settings.merge.bytes > 0,
   }
+}
+
+/**
+ * Whether the shard has enough writes to be split for an idle store below the split rate. That takes twice as many as a
+ * merge can bring together.
+ */
+export function mayNeedSpreading({ writesPerSecond }: ShardStatistics, { split, merge }: PlanSettings): boolean {
+  return split.sparedStoreShare !== undefined && writesPerSecond > 4 * merge.opsPerSecond
 }
 
 export function isDataShard(id: ShardId): boolean {

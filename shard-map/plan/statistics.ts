@@ -110,8 +110,9 @@ export interface PlanSettings {
     /**
      * A busy shard is not split if its leader's store is not hot and the shard has at most this fraction of that
      * store's ideal load. Such shards are already small enough to balance, and more shards would reduce batching. Nor
-     * is it split if no other store has room for `sideShareMin` of its load.
-     * If omitted, every busy shard is split.
+     * is it split if no other store has room for `sideShareMin` of its load. A shard with four times the merge rate in
+     * writes is split even below `opsPerSecond`, if they make a store hot and fit on another only in parts.
+     * If omitted, exactly the shards that reach `opsPerSecond` are split for load.
      */
     readonly sparedStoreShare?: number
     /** The minimum fraction of requests that each side of a load split must receive. */

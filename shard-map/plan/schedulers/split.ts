@@ -2,12 +2,16 @@
  * The split scheduler. A large shard is split at its midpoint by size, and a busy shard at the median of its sampled
  * request keys. Load on a single key cannot be divided and is reported as `single-hot-key`.
  *
- * A split adds no capacity, so by default a busy shard is split only if another store can take a part of its load. The samples
- * offer only keys at which the smaller side outweighs the transactions that would span both (`src/store/replica/key-sampler.ts`).
+ * A split adds no capacity, so by default a busy shard is split only if another store can take a part of its load. Every
+ * replica applies every write, so a store that holds none is unused capacity at any rate: a shard is also split if its
+ * writes make a store hot, and fit on another only in parts. The samples offer the key that cuts the fewest transactions,
+ * and only if the smaller side outweighs them (`src/store/replica/key-sampler.ts`).
  */
 import { shardCovers } from '../../map.ts'
 import type { Key, Shard } from '../../types.ts'
-import { hasOnlyVoters, type IndexedShard, isDataShard, isIdle } from '../index-entries.ts'
+import { isEligibleHost } from '../eligibility.ts'
+import { hasOnlyVoters, type IndexedShard, isDataShard, isIdle, mayNeedSpreading } from '../index-entries.ts'
+import { sharingWith } from '../isolation.ts'
 import { shardProblem } from '../operators/expand.ts'
 import {
   type Plan,
@@ -19,6 +23,7 @@ import {
 import type { PlacementIndex } from '../placement-index.ts'
 import { type Planning, SCANNED_MAX } from '../planning.ts'
 import { type KeySample, opsPerSecond, type PlanSettings } from '../statistics.ts'
+import { votersOf } from '../voters.ts'
 
 const SCHEDULER = 'split'
 
@@ -50,7 +55,8 @@ export function splitPlan(planning: Planning, entry: IndexedShard): Plan {
     splitOpsPerSecond: settings.split.opsPerSecond,
   }
   const isLarge = statistics.bytes >= settings.split.bytes
-  if (!isLarge && ops < settings.split.opsPerSecond) {
+  const needsSpreading = fitsOnlyInParts(planning, entry)
+  if (!isLarge && !needsSpreading && ops < settings.split.opsPerSecond) {
     return refusePlan('nothing-to-do', `shard ${shard.id} is neither large nor busy enough for a split`, numbers)
   }
   const sinceMs = nowMs - (statistics.lastSplitMs ?? Number.NEGATIVE_INFINITY)
@@ -63,6 +69,18 @@ export function splitPlan(planning: Planning, entry: IndexedShard): Plan {
   }
   const middle = middleOfLoad(shard, statistics.keySamples, settings)
   if (!middle.ok) return { ...middle, numbers: { ...numbers, ...middle.numbers } }
+  const splitFor = (reason: string): Plan =>
+    splitAt(
+      index,
+      entry,
+      { keys: [middle.key] },
+      { scheduler: SCHEDULER, reason, numbers: { ...numbers, leftShare: middle.leftShare } },
+    )
+  if (needsSpreading) {
+    return splitFor(
+      `${statistics.writesPerSecond} writes per second make a store hot, and another has room for only a part of them`,
+    )
+  }
   const share = exemptShare(planning, entry)
   if (share !== undefined) {
     const message = `shard ${shard.id} is busy, but its store is not hot and it has only ${Math.round(share * 100)} % of a store's share of the load, so a split would not improve balance`
@@ -74,13 +92,27 @@ export function splitPlan(planning: Planning, entry: IndexedShard): Plan {
     const message = `shard ${shard.id} is busy, but no other store has room for ${shedOps} of its operations per second, so a split would gain nothing`
     return refusePlan('no-target', message, { ...numbers, shedOpsPerSecond: shedOps })
   }
-  const reason = `${ops} operations per second reach the split threshold of ${settings.split.opsPerSecond}`
-  return splitAt(
-    index,
-    entry,
-    { keys: [middle.key] },
-    { scheduler: SCHEDULER, reason, numbers: { ...numbers, leftShare: middle.leftShare } },
-  )
+  return splitFor(`${ops} operations per second reach the split threshold of ${settings.split.opsPerSecond}`)
+}
+
+/** Whether load balancing could relieve a store that is hot with writes by moving a part of the shard, but not all. */
+function fitsOnlyInParts(planning: Planning, entry: IndexedShard): boolean {
+  const { index, settings } = planning
+  if (!mayNeedSpreading(entry.statistics, settings)) return false
+  const { heat, disks } = planning
+  let room = 0
+  for (const from of votersOf(entry)) {
+    if (heat.excess(from, 'writes') <= 0 || !planning.hasHeatLasted(from)) continue
+    const staying = votersOf(entry, from)
+    const sharingMax = sharingWith(from, staying)
+    for (const to of index.stores()) {
+      if (!isEligibleHost(to, entry, settings) || sharingWith(to, staying) > sharingMax) continue
+      if (!disks.hasRoom(to, entry.statistics.bytes / 2)) continue
+      room = Math.max(room, heat.headroom(to, 'writes'), heat.relativeHeadroom(to, 'writes', from))
+      if (room >= entry.writes) return false
+    }
+  }
+  return room >= entry.writes * settings.split.sideShareMin
 }
 
 /** If the shard is exempt from a load split, returns its fraction of its leader store's ideal load. */

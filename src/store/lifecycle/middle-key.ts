@@ -3,6 +3,9 @@
  * narrow the range to a window, which is then scanned page by page. The key is the shortest one near the middle,
  * and need not exist. That also tends to keep the keys of one prefix together. If it is still long, as within one
  * tenant of `tenant/project/item`, a much shorter one further away is preferred, because resume tokens contain it.
+ *
+ * `findSplitKey` then accepts unequal parts to keep the keys of transactions together. Sizes even out with later
+ * splits, but a transaction that is cut remains a two-phase commit.
  */
 import { shortestSeparator } from '../../base/index.ts'
 import { type DataKey, type DataReader, type KeyRange, type SizeEstimates, sampleRange } from '../../storage/index.ts'
@@ -21,11 +24,32 @@ const TOLERANCE = 0.01
 /** A key that is shorter by `SAVING_BYTES_MIN` may be this far away. The larger half can then still grow by half. */
 const WIDE_TOLERANCE = 0.15
 const SAVING_BYTES_MIN = 16
+/** A key that cuts far fewer transactions may be this far away. */
+const UNCUT_TOLERANCE = 0.4
 
 /** Any key above `lower` and at most `upper` divides the range at about the wanted place. */
 interface Bounds {
   readonly lower: DataKey
   readonly upper: DataKey
+}
+
+/** Like `findMiddleKey`, but prefers the one of that key's alternatives that is nearest to it by size. */
+export async function findSplitKey(
+  data: Data,
+  range: KeyRange,
+  alternativesTo: (middle: DataKey) => readonly DataKey[],
+  hasTime?: () => boolean,
+): Promise<DataKey | undefined> {
+  const middle = await findMiddleKey(data, range, hasTime)
+  if (middle === undefined) return undefined
+  let best = { key: middle, distance: UNCUT_TOLERANCE }
+  for (const key of alternativesTo(middle)) {
+    const below = await sampleRange(data, { start: range.start, end: key })
+    const above = await sampleRange(data, { start: key, end: range.end })
+    const distance = Math.abs(below.bytes / Math.max(1, below.bytes + above.bytes) - 0.5)
+    if (distance < best.distance) best = { key, distance }
+  }
+  return best.key
 }
 
 /**

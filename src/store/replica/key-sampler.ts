@@ -18,17 +18,17 @@ const SLOTS = 256
 const SAMPLES_PER_SECOND = 64
 /** Minimum sample size for automatic decisions. */
 export const SAMPLES_MIN = 64
-/** Samples are reported as this many buckets of equal load. A split key is off by at most one bucket. */
+/** Samples are reported as this many buckets of equal load. */
 const PARTS = 32
 /** A key is hot if it receives this share of its shard's reads or writes. */
 const HOT_SHARE_MIN = 0.04
 const HOT_SAMPLES_MIN = 5
 const HOT_KEYS_MAX = 8
 /**
- * A split key is rejected if the requests spanning it exceed this share of the smaller side, because a two-shard
- * transaction costs as much as three writes.
+ * A request that a split key cuts outweighs this many that it moves to the smaller side, because a two-shard transaction
+ * costs as much as three writes.
  */
-const CUT_SHARE_MAX = 0.25
+const CUT_COST = 4
 
 /** The keys of a scan are sampled, but are not reported as hot. */
 export type SampleKind = 'read' | 'write' | 'scan'
@@ -45,6 +45,17 @@ interface Slot {
   readonly span?: SampleSpan | undefined
   /** Increases with each sample. */
   readonly sequence: number
+}
+
+/** A possible split key between two neighbouring sampled keys. */
+interface Gap {
+  readonly key: Key
+  /** The sampled key that follows, which has `hits` samples. */
+  readonly next: Key
+  readonly hits: number
+  /** The number of samples below the key, and of those whose span it divides. */
+  readonly left: number
+  readonly cut: number
 }
 
 export class KeySampler {
@@ -100,17 +111,18 @@ export class KeySampler {
 
   /**
    * Groups the samples into about 32 buckets of equal load, each identified by the shortest key that separates it from
-   * the one before. A hot key gets its own bucket, and keys that transactions use together share one. Returns nothing
-   * below `samplesMin` samples.
+   * the one before. A hot key gets its own bucket, and keys that transactions use together share one. The best split key
+   * starts the bucket nearest to the median, where the split scheduler divides a shard. Returns nothing below
+   * `samplesMin` samples.
    */
   parts(samplesMin: number): readonly KeySample[] {
-    return this.#slots.length < Math.max(1, samplesMin) ? [] : this.#buckets(this.#cuts())
+    return this.size < Math.max(1, samplesMin) ? [] : this.#buckets(() => true)
   }
 
   /**
-   * Like `parts`, but a possible split key starts a bucket only if it divides the load over time: it occurs in the
-   * oldest half of the samples, and also divides the newest quarter. Returns nothing if that rules out all of them, as
-   * for ascending keys, whose load would all go to one side of any split.
+   * Like `parts`, but the split key must divide the load over time: the key after it occurs in the oldest half of the
+   * samples, and it also divides the newest quarter. Returns nothing if that rules out all of them, as for ascending
+   * keys, whose load would all go to one side of any split.
    */
   stableParts(): readonly KeySample[] {
     const { size } = this
@@ -118,57 +130,70 @@ export class KeySampler {
     const keys = this.#slots.toSorted((a, b) => a.sequence - b.sequence).map(({ key }) => key)
     const oldest = new Set(keys.slice(0, size >> 1))
     const newest = keys.slice(-(size >> 2))
-    const keepsTransactions = this.#cuts()
-    let candidates = 0
-    let stable = 0
-    const parts = this.#buckets((key, left) => {
-      if (!keepsTransactions(key, left)) return false
-      if (!divides(left, size)) return true
-      candidates++
-      if (!oldest.has(key) || !divides(newest.filter((each) => each < key).length, newest.length)) return false
-      stable++
-      return true
-    })
-    return candidates > 0 && stable === 0 ? [] : parts
+    return this.#buckets(
+      ({ next }) => oldest.has(next) && divides(newest.filter((each) => each < next).length, newest.length),
+    )
   }
 
-  #buckets(mayCut: (key: Key, left: number) => boolean): readonly KeySample[] {
-    const hitsMin = this.#slots.length / PARTS
+  /** Returns the best key on either side of `key` that cuts far fewer transactions, if it cuts any. */
+  alternativesTo(key: Key): readonly Key[] {
+    const cut = this.#slots.filter(({ span }) => span !== undefined && span.first < key && key <= span.last).length
+    if (cut === 0) return []
+    const left = this.#slots.filter((slot) => slot.key < key).length
+    const gaps = this.#gaps().filter((gap) => gap.left > 0 && gap.cut * CUT_COST <= cut)
+    const sides = [gaps.filter((gap) => gap.key < key), gaps.filter((gap) => gap.key > key)]
+    return sides.flatMap((side) => bestOf(side, left)[0]?.key ?? [])
+  }
+
+  #buckets(isStable: (gap: Gap) => boolean): readonly KeySample[] {
+    const { size } = this
+    const smallerSide = ({ left }: Gap): number => Math.min(left, size - left)
+    const isWorthwhile = (gap: Gap): boolean => gap.cut * CUT_COST <= smallerSide(gap)
+    const gaps = this.#gaps()
+    const candidates = gaps.filter((gap) => isWorthwhile(gap) && divides(gap.left, size))
+    // A good key can seem unstable by chance. Later samples will offer one, whereas a worse split would be permanent.
+    const costLimit = Math.min(...bestOf(candidates, size / 2).map(costOf)) + CUT_COST
+    const stable = candidates.filter((gap) => costOf(gap) < costLimit && isStable(gap))
+    const chosen = bestOf(stable, size / 2)
+    if (chosen.length === 0 && candidates.length > 0) return []
+    const sideMax = Math.min(size, ...chosen.map(smallerSide))
+    const hitsMin = size / PARTS
     const parts: { readonly key: Key; hits: number }[] = []
-    let isOpen = false
-    let left = 0
-    let before: Key | undefined
-    for (const { key, hits } of countKeys(this.#slots)) {
+    for (const gap of gaps) {
+      const { key, hits } = gap
       const last = parts.at(-1)
-      if (last !== undefined && ((isOpen && hits < hitsMin) || !mayCut(key, left))) last.hits += hits
-      else parts.push({ key: before === undefined ? key : this.#separator(before, key), hits })
-      isOpen = (parts.at(-1)?.hits ?? 0) < hitsMin
-      left += hits
-      before = key
+      const mayStart = isWorthwhile(gap) && smallerSide(gap) < sideMax
+      if (last === undefined || chosen.includes(gap) || (mayStart && Math.max(last.hits, hits) >= hitsMin))
+        parts.push({ key, hits })
+      else last.hits += hits
     }
     return parts
   }
 
-  /** The shortest key after `before` that divides no sampled transaction that `key` would not divide. */
-  #separator(before: Key, key: Key): Key {
-    let lower = before
-    for (const { span } of this.#slots)
-      if (span !== undefined && span.last < key && span.last > lower) lower = span.last
-    return shortestSeparator(lower, key)
-  }
-
-  /** Returns a predicate for acceptable split keys. `left` counts the samples below the key. Keys must ascend. */
-  #cuts(): (key: Key, left: number) => boolean {
+  /** Returns the gap below each sampled key, in key order. */
+  #gaps(): readonly Gap[] {
     const spans = this.#slots.flatMap(({ span }) => span ?? [])
     const firsts = spans.map(({ first }) => first).sort()
     const lasts = spans.map(({ last }) => last).sort()
+    const gaps: Gap[] = []
     let opened = 0
     let closed = 0
-    return (key, left) => {
-      while (opened < firsts.length && (firsts[opened] as Key) < key) opened++
-      while (closed < lasts.length && (lasts[closed] as Key) < key) closed++
-      return opened - closed <= CUT_SHARE_MAX * Math.min(left, this.#slots.length - left)
+    for (const { key: next, hits } of countKeys(this.#slots)) {
+      const before = gaps.at(-1)
+      if (before === undefined) {
+        gaps.push({ key: next, next, hits, left: 0, cut: 0 })
+        continue
+      }
+      // The key follows the transactions that end in the gap, and precedes those that begin after them.
+      while (closed < lasts.length && (lasts[closed] as Key) < next) closed++
+      const last = lasts[closed - 1] ?? ''
+      const lower = last > before.next ? last : before.next
+      while (opened < firsts.length && (firsts[opened] as Key) <= lower) opened++
+      const first = firsts[opened] ?? next
+      const key = shortestSeparator(lower, first < next ? first : next)
+      gaps.push({ key, next, hits, left: before.left + before.hits, cut: opened - closed })
     }
+    return gaps
   }
 
   /** Returns the hot keys, hottest first, with rates scaled to the shard's `load`. */
@@ -193,6 +218,21 @@ export class KeySampler {
     const busy = ({ readsPerSecond, writesPerSecond }: HotKey): number => readsPerSecond + writesPerSecond
     return keys.sort((a, b) => busy(b) - busy(a) || (a.key < b.key ? -1 : 1)).slice(0, HOT_KEYS_MAX)
   }
+}
+
+/**
+ * The cost of a split key, in samples. Each of its bytes counts one, because a short key lies between prefixes, and is
+ * less likely to cut a scan or a transaction that was not sampled.
+ */
+function costOf({ key, cut }: Gap): number {
+  return cut * CUT_COST + key.length
+}
+
+/** Returns the gaps with the least sum of their cost and their distance from the place with `left` samples below it. */
+function bestOf(gaps: readonly Gap[], left: number): readonly Gap[] {
+  const total = (gap: Gap): number => costOf(gap) + Math.abs(gap.left - left)
+  const least = Math.min(...gaps.map(total))
+  return gaps.filter((gap) => total(gap) === least)
 }
 
 /** Whether the split scheduler accepts a key that has `left` of `total` samples below it. */

@@ -1,8 +1,8 @@
 /** Finds the key that halves a shard's data or its load. */
 
-import { middleOfLoad, PLAN_SETTINGS_DEFAULT } from '../../../shard-map/index.ts'
+import { type Key, middleOfLoad, PLAN_SETTINGS_DEFAULT } from '../../../shard-map/index.ts'
 import type { Request } from '../../protocol/index.ts'
-import { findMiddleKey } from '../lifecycle/middle-key.ts'
+import { findSplitKey } from '../lifecycle/middle-key.ts'
 import { type Call, respondWithError } from '../replica/call.ts'
 import { corruptionIn } from '../replica/corruption.ts'
 import { invalidChange, notReady } from '../replica/errors.ts'
@@ -14,6 +14,8 @@ import type { RequestContext } from './request-context.ts'
 const SPLIT_KEY_SEARCHES_MAX = 2
 /** A search that has taken this long accepts a long key, because the placement driver waits only 5 s for the reply. */
 const SLOW_SEARCH_MS = 1_000
+/** After this long, it also accepts a key that cuts transactions. */
+const OVERDUE_SEARCH_MS = 3_000
 
 export class SplitKeyRequests {
   readonly #store: RequestContext
@@ -38,8 +40,11 @@ export class SplitKeyRequests {
     }
     this.#searches++
     const { data, clock } = this.#store.options
-    const slowAtMs = clock.nowMs() + SLOW_SEARCH_MS
-    findMiddleKey(data, dataRange(replica.shard), () => clock.nowMs() < slowAtMs).then(
+    const startedMs = clock.nowMs()
+    const isWithin = (durationMs: number): boolean => clock.nowMs() - startedMs < durationMs
+    const alternativesTo = (middle: Key): readonly Key[] =>
+      isWithin(OVERDUE_SEARCH_MS) ? (replica.load.sampler?.alternativesTo(middle) ?? []) : []
+    findSplitKey(data, dataRange(replica.shard), alternativesTo, () => isWithin(SLOW_SEARCH_MS)).then(
       (key) => {
         this.#searches--
         call.respond({ kind: 'middle', key })

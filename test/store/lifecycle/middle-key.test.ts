@@ -7,7 +7,7 @@ import * as fc from 'fast-check'
 import { keyFromText, keyToText } from '../../../shard-map/index.ts'
 import { shortestSeparator } from '../../../src/base/index.ts'
 import { type DataStore, MemoryDisk } from '../../../src/storage/index.ts'
-import { findMiddleKey } from '../../../src/store/lifecycle/middle-key.ts'
+import { findMiddleKey, findSplitKey } from '../../../src/store/lifecycle/middle-key.ts'
 import { scaled } from '../../support/scale.ts'
 import { engines, openStore } from '../../support/storage/data-stores.ts'
 
@@ -51,6 +51,17 @@ for (const engine of engines) {
       store.put(7, 'c', noise(9_000, 1))
       assert.equal(await findMiddleKey(store, RANGE), 'c')
       assert.equal(await findMiddleKey(store, { start: 'a', end: undefined }), 'z')
+    })
+
+    test('is the nearest alternative that leaves a tenth of the bytes on each side', async (t) => {
+      const store = await openStore(engine.place())
+      t.after(() => store.close())
+      for (let i = 0; i < 100; i++) store.put(7, `c${String(i).padStart(2, '0')}`, noise(100, i))
+      const among = (...alternatives: string[]) => findSplitKey(store, RANGE, () => alternatives)
+      assert.deepEqual(
+        [await among('c2', 'c7'), await among('c2', 'c85'), await among('c05', 'c95')],
+        ['c7', 'c2', 'c5'],
+      )
     })
 
     test('a range larger than the scan window is narrowed first', async (t) => {

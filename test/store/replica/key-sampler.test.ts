@@ -137,6 +137,50 @@ test('split keys avoid creating cross-shard transactions', () => {
   assert.ok(neighbours.ok && neighbours.leftShare > 0.4 && neighbours.leftShare < 0.6, JSON.stringify(neighbours))
 })
 
+/** Samples the writes of tenants with these weights. Each spans its tenant's definition and one record. */
+function tenants(
+  seed: number,
+  weights: Readonly<Record<string, number>>,
+  readShare = 0,
+  infix = '/a-partition/',
+): KeySampler {
+  const random = new SeededRandom(seed)
+  const draws = Object.entries(weights).flatMap(([tenant, weight]) => Array<string>(weight).fill(tenant))
+  const sampler = new KeySampler(random)
+  for (let i = 0; i < 1_000; i++) {
+    const prefix = `${draws[random.below(draws.length)]}${infix}`
+    const record = prefix + name(random.below(1_000_000))
+    if (random.below(100) < 100 * readShare) sampler.take(record, 'read')
+    else sampler.take(i % 2 === 0 ? record : `${prefix}index`, 'write', { first: `${prefix}definition`, last: record })
+  }
+  return sampler
+}
+
+test('the split key lies between tenants, although one within the middle tenant is more even and cuts little', () => {
+  // With short keys, only the sampled transactions tell. With few writes, only the length of the key does.
+  for (const [readShare, infix] of [
+    [0, ''],
+    [0.9, '/a-partition/'],
+  ] as const) {
+    const keys = new Set<string>()
+    for (let seed = 1; seed <= 40; seed++) {
+      const sampler = tenants(seed, { a: 46, b: 8, c: 46 }, readShare, infix)
+      for (const parts of [sampler.parts(1), sampler.stableParts()]) {
+        const middle = middleOfLoad(SHARD, parts, PLAN_SETTINGS_DEFAULT)
+        if (middle.ok) keys.add(middle.key)
+      }
+    }
+    assert.deepEqual(keys, new Set(['b', 'c']))
+  }
+})
+
+test('the alternatives to a key are the nearest that cut far fewer transactions', () => {
+  const sampler = tenants(1, { a: 1, b: 1, c: 2, d: 1, e: 1 })
+  assert.deepEqual(sampler.alternativesTo('c/a-partition/index'), ['c', 'd'])
+  assert.deepEqual(sampler.alternativesTo('a/a-partition/index'), ['b'])
+  assert.deepEqual(sampler.alternativesTo('c'), [])
+})
+
 test('too few samples yield no buckets', () => {
   const sampler = new KeySampler(new SeededRandom(1))
   for (let i = 0; i < 63; i++) sampler.take(name(i), 'read')

@@ -233,6 +233,28 @@ test('by default, a busy shard is split only if another store can take a part of
   assert.equal(decision(cluster(unfit, busy('s1 s2 s3'), { split })), 10_000)
 })
 
+test('below the split rate, a shard is split only if its writes fit on an idle store in parts but not whole', () => {
+  const split = { ...PLAN_SETTINGS_DEFAULT.split, sparedStoreShare: 0.5 }
+  const cut = (all: ReturnType<typeof stores>, rates: readonly number[], settings: object = { split }) => {
+    const shards = rates.map((writesPerSecond, i) => ({
+      on: 's1 s2 s3',
+      statistics: { writesPerSecond, keySamples: [1, 2].map((n) => ({ key: `k000${i}${n}`, hits: 50 })) },
+    }))
+    return planned(cluster(all, shards, settings), 'split').map(({ shard }) => shard)
+  }
+  assert.deepEqual(cut(stores(4), [1_200]), [2])
+  assert.deepEqual(cut(stores(6), [1_200]), [2])
+  assert.deepEqual(cut(stores(3), [1_200]), [], 'every store applies these writes')
+  assert.deepEqual(cut(stores(6), [450]), [], 'no store is hot')
+  assert.deepEqual(cut(stores(6), [600, 600]), [], 'a move suffices')
+  assert.deepEqual(cut(stores(6), [1_200], {}), [], 'an explicit rate is the only one')
+  const zones = stores(4).map((store, i) => ({ ...store, labels: { zone: `z${Math.min(i, 2)}` } }))
+  assert.deepEqual(cut(zones, [1_200]), [2])
+  const keySamples = [1, 2].map((n) => ({ key: `k0000${n}`, hits: 50 }))
+  const halves = ['s1 s2 s3', 's2 s1 s4'].map((on) => ({ on, statistics: { writesPerSecond: 600, keySamples } }))
+  assert.deepEqual(planned(cluster(zones, halves, { split }), 'split'), [], 'the hot stores are alone in their zones')
+})
+
 test('a shard with tentative statistics is not merged with either neighbour', () => {
   const merge = { bytes: 20 * MiB, opsPerSecond: 100, afterSplitMs: 0, shardsMin: 1 }
   const merges = (...tentative: boolean[]): number => {
