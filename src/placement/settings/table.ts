@@ -72,7 +72,7 @@ export const PLACEMENT_SETTINGS = {
     default: PLAN_SETTINGS_DEFAULT.split.opsPerSecond,
     dynamic: true,
     meaning:
-      'load above which a shard is split, in [operations](../operations/scaling.md#how-shards-split-merge-and-move). Unless set explicitly, it applies only if another store can take a part of the load',
+      'load above which a shard is split, in [operations](../operations/scaling.md#how-shards-split-merge-and-move). Unless set explicitly, it applies only if another store can take a part of the load, and fewer writes suffice if a store is idle',
   },
   mergeBytes: {
     name: 'placement.merge.bytes',
