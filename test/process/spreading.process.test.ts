@@ -31,7 +31,7 @@ test('a partitioned collection spreads over six stores by itself', async (t) => 
   await single.close()
 
   await start(cluster.ids.slice(0, 3))
-  await using db = await connect(cluster.broker.url, { clusterId: config.cluster.id, timeout: 60_000 })
+  await using db = await connect(cluster.broker.url, { clusterId: config.cluster.id })
   load.reconnect(db)
   let isWriting = true
   const writing = Promise.all(

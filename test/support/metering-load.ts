@@ -10,6 +10,8 @@ const TENANTS = Array.from({ length: 200 }, (_, rank) =>
   Array<string>(Math.round(1_000 / (rank + 2))).fill(`tenant-${String(rank).padStart(3, '0')}`),
 ).flat()
 
+const PATIENT = { timeout: 60_000 }
+
 interface Usage {
   readonly tenant: string
   readonly at: string
@@ -53,8 +55,8 @@ export class MeteringLoad {
   /** Creates this many events with one call. */
   async send(count: number): Promise<void> {
     const entries = Array.from({ length: count }, () => this.#next())
-    if (count === 1) await this.#events.create(...(entries[0] ?? assert.fail()))
-    else await this.#events.createMany(entries)
+    const [id, usage] = entries[0] ?? assert.fail()
+    await (count === 1 ? this.#events.create(id, usage, PATIENT) : this.#events.createMany(entries, PATIENT))
     for (const [, { tenant, qty }] of entries) {
       const { count, sum } = this.#totals.get(tenant) ?? { count: 0, sum: { qty: 0 } }
       this.#totals.set(tenant, { count: count + 1, sum: { qty: sum.qty + qty } })
