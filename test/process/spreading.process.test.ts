@@ -69,6 +69,7 @@ test('a partitioned collection spreads over six stores by itself', async (t) => 
     isWriting = false
     await writing
   }
+  t.diagnostic(`${load.written.length} writes; ${load.repeats} calls were repeated`)
   await load.verify()
   cluster.assertQuiet()
 })

@@ -1,7 +1,7 @@
 /** The writes of a metering service to a partitioned collection, and how a shard map spreads them. */
 import assert from 'node:assert/strict'
 import { SeededRandom } from '../../src/base/index.ts'
-import type { Client } from '../../src/index.ts'
+import { type Client, FlotillaError } from '../../src/index.ts'
 import { Collection } from '../../src/recipes/index.ts'
 import { TEST_SEED } from './seed.ts'
 
@@ -33,12 +33,18 @@ function eventsIn(db: Client) {
   })
 }
 
+function isOutage(error: unknown): true {
+  if (error instanceof FlotillaError && (error.retryable || error.outcome === 'unknown')) return true
+  throw error
+}
+
 export class MeteringLoad {
   readonly #random = new SeededRandom(TEST_SEED)
   readonly #tenants: readonly string[]
   readonly #totals = new Map<string, { count: number; sum: { qty: number } }>()
   /** The tenant of each acknowledged write. */
   readonly written: string[] = []
+  repeats = 0
   #events: ReturnType<typeof eventsIn>
   #nowMs = Date.UTC(2027, 0, 1)
 
@@ -52,11 +58,16 @@ export class MeteringLoad {
     this.#events = eventsIn(db)
   }
 
-  /** Creates this many events with one call. */
+  /** Creates this many events with one call, which is repeated after an outage, as a service would. */
   async send(count: number): Promise<void> {
     const entries = Array.from({ length: count }, () => this.#next())
     const [id, usage] = entries[0] ?? assert.fail()
-    await (count === 1 ? this.#events.create(id, usage, PATIENT) : this.#events.createMany(entries, PATIENT))
+    let call: Promise<unknown> =
+      count === 1 ? this.#events.create(id, usage, PATIENT) : this.#events.createMany(entries, PATIENT)
+    while (await call.then(() => false, isOutage)) {
+      this.repeats++
+      call = this.#events.createMany(entries, PATIENT)
+    }
     for (const [, { tenant, qty }] of entries) {
       const { count, sum } = this.#totals.get(tenant) ?? { count: 0, sum: { qty: 0 } }
       this.#totals.set(tenant, { count: count + 1, sum: { qty: sum.qty + qty } })
