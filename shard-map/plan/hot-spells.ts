@@ -9,6 +9,8 @@ import type { PlacementIndex } from './placement-index.ts'
 
 /** After this time, rates that started rising together have converged to within the hot threshold. */
 const SUSTAINED_MS = 5_000
+/** Outlasts the stall or election of a shard, which makes the stores of the other shards appear hot. */
+const WRITES_SUSTAINED_MS = 30_000
 /** Caps the time credited between two samples, because the load during a longer gap is unknown. */
 const SAMPLE_GAP_MS_MAX = 1_500
 /** If the load drops to this fraction of its peak, it is already falling, and the timer restarts. */
@@ -17,6 +19,8 @@ const DECAYED_RATIO = 2 / 3
 interface HotPeriod {
   readonly durationMs: number
   readonly peak: number
+  /** How long the writes alone have made the store hot, even if they fell meanwhile. */
+  readonly writesMs: number
 }
 
 export class HotSpells {
@@ -33,11 +37,12 @@ export class HotSpells {
       const load = store.planned.ops + store.planned.writes
       const before = this.#periods.get(store.id)
       const continues = before !== undefined && load > before.peak * DECAYED_RATIO
+      const writesMs = before !== undefined && heat.excess(store, 'writes') > 0 ? before.writesMs + elapsedMs : 0
       periods.set(
         store.id,
         continues
-          ? { durationMs: before.durationMs + elapsedMs, peak: Math.max(load, before.peak) }
-          : { durationMs: 0, peak: load },
+          ? { durationMs: before.durationMs + elapsedMs, peak: Math.max(load, before.peak), writesMs }
+          : { durationMs: 0, peak: load, writesMs },
       )
     }
     this.#periods = periods
@@ -49,9 +54,10 @@ export class HotSpells {
     this.sample(index, nowMs)
   }
 
-  /** Whether the store was hot in every sample for at least five seconds. */
-  hasLasted(store: StoreId): boolean {
-    return (this.#periods.get(store)?.durationMs ?? 0) >= SUSTAINED_MS
+  /** Whether the store was hot in every sample for at least five seconds, or with `writes`, by those for thirty. */
+  hasLasted(store: StoreId, by?: 'writes'): boolean {
+    const { durationMs = 0, writesMs = 0 } = this.#periods.get(store) ?? {}
+    return by === 'writes' ? writesMs >= WRITES_SUSTAINED_MS : durationMs >= SUSTAINED_MS
   }
 
   forgetAll(): void {

@@ -93,8 +93,8 @@ export class Planning {
   }
 
   /** Whether the store has been hot long enough to justify action. */
-  hasHeatLasted(store: IndexedStore): boolean {
-    return this.#hotSpells?.hasLasted(store.id) ?? true
+  hasHeatLasted(store: IndexedStore, by?: 'writes'): boolean {
+    return this.#hotSpells?.hasLasted(store.id, by) ?? true
   }
 
   /** Stores that accept replicas, emptiest first by replica count and bytes combined. */

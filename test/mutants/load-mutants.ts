@@ -51,6 +51,14 @@ export const LOAD_MUTANTS: readonly Mutant[] = [
     breaks: 'a split by load spreads the load',
   },
   {
+    id: 'split a shard while another is stalled',
+    area: 'load',
+    file: 'shard-map/plan/schedulers/split.ts',
+    before: "hasHeatLasted(from, 'writes')",
+    after: 'hasHeatLasted(from)',
+    breaks: 'a split by load spreads the load',
+  },
+  {
     id: 'split at the median whatever it cuts',
     area: 'load',
     file: 'src/store/replica/key-sampler.ts',

@@ -187,6 +187,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   growth: ['test/shard-map/plan/growth.test.ts', 'test/shard-map/plan/emptying.test.ts'],
   load: [
     'test/shard-map/plan/load.test.ts',
+    'test/shard-map/plan/hot-spells.test.ts',
     'test/shard-map/plan/schedulers/schedulers.test.ts',
     'test/store/replica/key-sampler.test.ts',
     'test/placement/heat/batched-load.core.test.ts',

@@ -47,7 +47,7 @@ test('a partitioned collection spreads over six stores by itself', async (t) => 
     const startedMs = performance.now()
     const elapsedSeconds = (): number => Math.round((performance.now() - startedMs) / 1_000)
     await start(cluster.ids.slice(3))
-    const entries = () => Promise.all(cluster.ids.map((id) => cluster.metric(id, 'raft_commits_total')))
+    const entries = () => Promise.all(cluster.ids.map((id) => cluster.metric(id, 'raft_log_entries_total')))
     for (let isSpread = false; !isSpread || elapsedSeconds() < SECONDS_MIN;) {
       assert.ok(elapsedSeconds() < LIMIT_SECONDS, 'the writes have not spread')
       const before = await entries()
@@ -55,7 +55,11 @@ test('a partitioned collection spreads over six stores by itself', async (t) => 
       await write()
       const writesPerSecond = ((load.written.length - from) * 1_000) / WINDOW_MS
       const applied = (await entries()).map((count, i) => count - (before[i] ?? 0))
-      const shards = await cluster.dataShards()
+      const shards = (await cluster.dataShards()).map(({ start = '', end, replicas }) => ({
+        start: decodeURIComponent(start),
+        end: end ? decodeURIComponent(end) : undefined,
+        replicas,
+      }))
       const { busiestRatio, oneShardShare } = load.spread(shards, applied.length, from)
       const entriesRatio = (Math.max(...applied) * applied.length) / applied.reduce((sum, count) => sum + count)
       t.diagnostic(

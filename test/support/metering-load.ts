@@ -20,8 +20,8 @@ interface Usage {
 }
 
 interface Placed {
-  readonly start?: string | undefined
-  readonly end?: string | null | undefined
+  readonly start: string
+  readonly end: string | undefined
   readonly replicas: readonly { readonly store: string }[]
 }
 
@@ -86,7 +86,7 @@ export class MeteringLoad {
   /** The shards that hold a part of the tenant's partition. */
   shardsOf(tenant: string, shards: readonly Placed[]): readonly Placed[] {
     const { prefix } = this.#events.partition(tenant)
-    return shards.filter(({ start = '', end }) => start < `${prefix}\xff` && (end ?? '\xff') > prefix)
+    return shards.filter(({ start, end }) => start < `${prefix}\xff` && (end ?? '\xff') > prefix)
   }
 
   /**

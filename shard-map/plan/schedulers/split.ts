@@ -102,7 +102,7 @@ function fitsOnlyInParts(planning: Planning, entry: IndexedShard): boolean {
   const { heat, disks } = planning
   let room = 0
   for (const from of votersOf(entry)) {
-    if (heat.excess(from, 'writes') <= 0 || !planning.hasHeatLasted(from)) continue
+    if (heat.excess(from, 'writes') <= 0 || !planning.hasHeatLasted(from, 'writes')) continue
     const staying = votersOf(entry, from)
     const sharingMax = sharingWith(from, staying)
     for (const to of index.stores()) {

@@ -85,6 +85,28 @@ test('a briefly hot store does not cause a split', () => {
   assert.deepEqual(firstPlans(moment, 'none', new HotSpells()), {})
 })
 
+test('a stalled shard causes no split of another, unless the stores stay uneven for thirty seconds', () => {
+  const firstSplit = (stallSeconds: number): number | undefined => {
+    const split = { ...PLAN_SETTINGS_DEFAULT.split, sparedStoreShare: 0.5 }
+    // With two shards on six stores, each leader is always hot.
+    const model = cluster(stores(6), [{ on: 's1 s2 s3' }, { on: 's4 s5 s6' }], { split })
+    const hotSpells = new HotSpells()
+    for (let second = 0; second < SECONDS; second++) {
+      for (const { shard, statistics } of [...model.shards.values()]) {
+        const isStalled = statistics.leader === 's4' && second >= 40 && second < 40 + stallSeconds
+        const keySamples = ['a', 'b'].map((end) => ({ key: shard.start + end, hits: 64 }))
+        model.put(shard, { ...statistics, writesPerSecond: isStalled ? 0 : 900, keySamples })
+      }
+      const nowMs = second * 1_000
+      hotSpells.sample(model.index, nowMs)
+      if (planRound(model.index, { nowMs, round: second, hotSpells }).operators.some(({ kind }) => kind === 'split'))
+        return second
+    }
+    return undefined
+  }
+  assert.deepEqual([firstSplit(25), firstSplit(60)], [undefined, 69])
+})
+
 test('gaps between samples do not count as hot time, and explain reports the wait', () => {
   const model = newCluster()
   report(model, (store) => (store === 's1' ? 1_000 : 0), 60, 'none')
