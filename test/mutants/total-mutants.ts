@@ -147,6 +147,14 @@ export const TOTAL_MUTANTS: readonly Mutant[] = [
     breaks: 'rebuild makes a total exact',
   },
   {
+    id: 'totals: drop the getters of a selection',
+    area: 'collections',
+    file: 'src/recipes/collection/query-range.ts',
+    before: '(name) => name in query',
+    after: '(name) => Object.hasOwn(query, name)',
+    breaks: 'delWhere deletes only matching records',
+  },
+  {
     id: 'totals: delete a record that no longer matches',
     area: 'totals',
     file: 'src/recipes/collection/deletes.ts',

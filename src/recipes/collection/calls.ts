@@ -17,7 +17,7 @@ import { rejectArguments } from '../coordination.ts'
 import type { Catalog } from './definition.ts'
 import { type Copy, inLanes, Master, partsIn } from './partitions.ts'
 import { count, find, list, QUERY_FIELDS, type Reader, scan, toLimit } from './queries.ts'
-import type { Query } from './query-range.ts'
+import { captured, type Query } from './query-range.ts'
 import type { Records } from './records.ts'
 import { type Source, snapshotSource } from './sources.ts'
 import { groups, TOTAL_QUERY_FIELDS, total } from './total-queries.ts'
@@ -191,7 +191,7 @@ export class Calls<Value, Input> {
     const fields = { ...QUERY_FIELDS, ...TOTAL_QUERY_FIELDS }
     const checked = (call: keyof typeof fields, query: Query): Query => {
       rejectUnknownFields(query, `${call} in a transaction or snapshot`, fields[call])
-      return query
+      return captured(query)
     }
     const getMany = async (call: string, ids: readonly string[], extra: unknown[]): Promise<(Value | undefined)[]> => {
       rejectArguments('a read in a transaction or snapshot', extra)

@@ -47,7 +47,7 @@ import { Copy, Master, newCatalog, sumOverParts } from './partitions.ts'
 import { find, list, QUERY_FIELDS } from './queries.ts'
 import { captured, type Query } from './query-range.ts'
 import { Records } from './records.ts'
-import { type Source, sourceOf } from './sources.ts'
+import { type Source, sourceOf, toRequest } from './sources.ts'
 import { groups, TOTAL_QUERY_FIELDS, total } from './total-queries.ts'
 import type {
   AnyIndexes,
@@ -323,12 +323,9 @@ export class Collection<
   async delWhere(query: DeleteQuery<Input, Indexes> & RequestOptions, ...extra: never[]): Promise<number> {
     rejectArguments('delWhere', extra)
     rejectUnknownFields(query, 'delWhere', [...DEL_WHERE_FIELDS, ...REQUEST_OPTIONS])
-    checkSelection(query as Query)
-    const { index, where, from, to, startsWith, ...options } = captured(query) as Query & RequestOptions
-    toCallOptions('get', options)
-    return await sumOverParts(this.#catalog, options, (part) =>
-      delWhere(part, { index, where, from, to, startsWith }, options),
-    )
+    const selection = checkSelection(captured(query as Query))
+    toCallOptions('get', toRequest(query))
+    return await sumOverParts(this.#catalog, toRequest(query), (part, options) => delWhere(part, selection, options))
   }
 
   /**
@@ -446,9 +443,9 @@ export class Collection<
     // A stale definition could vouch for the keys of a total that has been dropped.
     const source = sourceOf(
       this.#catalog,
-      call in TOTAL_QUERY_FIELDS ? { ...given, consistency: 'linearizable' } : given,
+      call in TOTAL_QUERY_FIELDS ? { ...toRequest(given), consistency: 'linearizable' } : given,
     )
-    const query = captured(given)
+    const query = captured(given as Query)
     await this.#catalog.verify(given)
     return { source, query }
   }

@@ -28,13 +28,14 @@ function deletion(id: string): Write {
 }
 
 /** A missing or empty parameter must not widen a deletion to the whole collection. */
-export function checkSelection(query: Query): void {
+export function checkSelection(query: Query): Query {
   const { where, from, to, startsWith } = query
   const unset = Object.entries(query).find(([name, value]) => DEL_WHERE_FIELDS.includes(name) && value === undefined)
   if (unset !== undefined) throw invalidArgument(`${unset[0]} of delWhere must not be undefined`)
-  if (from === '' || startsWith === '') throw invalidArgument('from and startsWith of delWhere must not be empty')
-  if (Object.keys(where ?? {}).length === 0 && (from ?? to ?? startsWith) === undefined)
-    throw invalidArgument('delWhere must have where, from, to or startsWith', 'to delete all records, use clear')
+  if (from === '' || startsWith === '' || (where !== undefined && Object.keys(where ?? {}).length === 0))
+    throw invalidArgument('where, from and startsWith of delWhere must not be empty')
+  if ((where ?? from ?? to ?? startsWith) !== undefined) return query
+  throw invalidArgument('delWhere must have where, from, to or startsWith', 'to delete all records, use clear')
 }
 
 /** A record is deleted only if it still has the entry by which the query found it. */

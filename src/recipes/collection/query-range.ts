@@ -56,12 +56,18 @@ export interface Range {
 
 type Keys = readonly [fixed: string, from: string | undefined, to: string | undefined]
 
-/** A caller may go on to change its query before the call has read it. An invalid part is left for its error. */
-export function captured(query: object): Query {
-  const copy = (value: unknown): unknown => (isDate(value) ? new Date(value) : value)
-  const { where, from, to } = query as Query
-  const fields = isFields(where) ? mapFields(Object.keys(where), (field) => copy(own(where, field))) : where
-  return { ...query, where: fields, from: copy(from), to: copy(to) }
+const QUERY_NAMES = ['index', 'where', 'from', 'to', 'startsWith', 'reverse', 'limit', 'cursor', 'onInvalid'] as const
+
+/**
+ * Copies a query, which its caller may go on to change. Fields are read by name, because a spread would drop a getter and
+ * widen the selection. An invalid part is left for its error, and a subclass of `Date` keeps its methods.
+ */
+export function captured(query: Query): Query {
+  const copy = (value: unknown): unknown => (isDate(value) && value.constructor === Date ? new Date(value) : value)
+  const copyFields = (where: unknown): unknown =>
+    isFields(where) ? mapFields(Object.keys(where), (field) => copy(own(where, field))) : where
+  const names = QUERY_NAMES.filter((name) => name in query)
+  return Object.fromEntries(names.map((name) => [name, name === 'where' ? copyFields(query.where) : copy(query[name])]))
 }
 
 function isFields(where: unknown): where is object {

@@ -364,3 +364,23 @@ collectionTest('keys of the greatest length can be paged, and longer values matc
   await assertClean(users)
   assert.equal(await users.clear(), 3)
 })
+
+collectionTest('a query keeps its getters, and a subclass of Date its spelling', async ({ db }) => {
+  class Selection {
+    get startsWith(): string {
+      return 'a'
+    }
+  }
+  class Seconds extends Date {
+    override toISOString(): string {
+      return super.toISOString().replace('.000', '')
+    }
+  }
+  const things = new Collection(db, 'things', { indexes: { at: { fields: ['at'], unique: true } } })
+  await things.putMany(['a1', 'a2', 'b1'].map((id, i) => [id, { at: new Seconds(1_000 * i) }] as const))
+  assert.equal((await things.find('at', { at: new Seconds(2_000) }))?.id, 'b1')
+  assert.equal(await things.count(new Selection()), 2)
+  await assert.rejects(things.delWhere({ index: 'at', where: {}, to: 'z' }), INVALID)
+  assert.equal(await things.delWhere(new Selection()), 2)
+  assert.deepEqual(idsOf(await things.list()), ['b1'])
+})
