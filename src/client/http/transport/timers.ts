@@ -18,12 +18,14 @@ const STEP_MS = 250
 
 /**
  * Like `after`, but a pause of this process counts for one step at most. Timers run before sockets are read, so a plain
- * timeout that follows a pause says nothing about the peer.
+ * timeout that follows a pause says nothing about the peer. It ends after twice the delay at the latest, because a
+ * hidden tab stretches every step.
  */
 export function afterRunning(timers: Timers, delayMs: number, run: () => void): Timer {
+  const latestMs = timers.nowMs() + 2 * delayMs
   const step = (leftMs: number): Timer =>
     timers.after(Math.min(leftMs, STEP_MS), () => {
-      if (leftMs > STEP_MS) timer = step(leftMs - STEP_MS)
+      if (leftMs > STEP_MS && timers.nowMs() < latestMs) timer = step(leftMs - STEP_MS)
       else run()
     })
   let timer = step(delayMs)

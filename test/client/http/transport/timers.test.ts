@@ -1,0 +1,25 @@
+/** A timeout that discounts the pauses of its process. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { afterRunning } from '../../../../src/client/http/transport/timers.ts'
+
+test('timers that a hidden tab aligns to seconds at most double the timeout', () => {
+  const endOf = (alignmentMs: number): number | undefined => {
+    let nowMs = 0
+    let endMs: number | undefined
+    const due: (() => void)[] = []
+    const after = (delayMs: number, run: () => void) => {
+      due.push(() => {
+        nowMs = Math.ceil((nowMs + delayMs) / alignmentMs) * alignmentMs
+        run()
+      })
+      return { cancel() {} }
+    }
+    afterRunning({ nowMs: () => nowMs, after }, 1_500, () => {
+      endMs = nowMs
+    })
+    for (const fire of due) fire()
+    return endMs
+  }
+  assert.deepEqual([endOf(1), endOf(1_000)], [1_500, 3_000])
+})
