@@ -108,9 +108,9 @@ export class Catalog implements Declared {
     return this.#forWrites !== undefined && this.isInClusterOf(this.#forWrites)
   }
 
-  /** Whether the index can reject the writes of this process. One that is neither ready nor declared must not. */
-  isBinding({ name, ready }: Index): boolean {
-    return ready || this.declarationOf(name) !== undefined
+  /** Whether the index can reject the writes of this process. One that was never ready and is not declared must not. */
+  isBinding({ name, ready, wasReady }: Index): boolean {
+    return ready || wasReady === true || this.declarationOf(name) !== undefined
   }
 
   /** The indexes whose fields a schema must store as it reads them. Equal definitions yield the same array. */
@@ -268,7 +268,7 @@ export class Catalog implements Declared {
     await this.#change(request, (definition) => {
       this.requireClusterOf(since)
       if (currentOf(definition, total) === undefined) return undefined
-      return { next: withIndex(definition, { ...total, generation: this.randomName(), ready: false }) }
+      return { next: withIndex(definition, withGeneration(total, this.randomName())) }
     })
   }
 
@@ -391,6 +391,11 @@ interface Edit {
 /** Returns the index as this definition has it, unless it has been dropped. */
 export function currentOf({ indexes }: Definition, { name, generation }: Index): Index | undefined {
   return indexes.find((each) => each.name === name && each.generation === generation)
+}
+
+/** The total with a new generation that is not ready. */
+export function withGeneration(total: Index, generation: string): Index {
+  return { ...total, ...(total.ready && { wasReady: true }), generation, ready: false }
 }
 
 /** Replaces the index with the same name. */

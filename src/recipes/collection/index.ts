@@ -1,7 +1,7 @@
 /** What the CLI needs to find and maintain collections from their stored definitions. */
 export { Collection } from './collection.ts'
 export { isSameIndex } from './declarations.ts'
-export { parseDefinition, splitPartitionName } from './definition.ts'
+export { parseDefinition, splitPartitionName, withGeneration } from './definition.ts'
 export { typeOfWrapper } from './field-types.ts'
 export { DEFINITION, type Index, possibleOwners, RECORDS, RESERVED } from './layout.ts'
 export { PARTITIONS } from './partition-names.ts'

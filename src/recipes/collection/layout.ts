@@ -53,6 +53,8 @@ export interface Index {
   readonly types?: Readonly<Record<string, FieldType>>
   /** Present only in a total, and needs format 3. `sum` is sorted. */
   readonly total?: { readonly per?: Readonly<Record<string, Period>>; readonly sum: readonly string[] }
+  /** Set when a ready total is counted again. It then still rejects the writes that it cannot take. */
+  readonly wasReady?: true
   /** Distinguishes the entries from those of any earlier index with this name. */
   readonly generation: string
   readonly ready: boolean

@@ -442,17 +442,21 @@ collectionTest('a transaction finds its own first group by another spelling of i
   })
 })
 
-collectionTest('a rebuild reports a total that a write has dropped during the recount', async ({ db, spawn }) => {
-  const process = spawn()
-  await eventsOf(db).put('1', usage(1, 1))
-  await db.json().put('events/id/1', usage(2, 1))
-  const old = new Collection(db, 'events')
-  const dropDaily = async (): Promise<void> => {
-    await old.dropIndex('all')
-    await old.put('2', usage(1, 0.5))
-  }
-  const events = new Collection(process.db, 'events')
-  // The first two transactions repair the index and renew the total.
-  const { unbuilt } = await process.interleave('txn', dropDaily, () => events.rebuild(), 2)
-  assert.deepEqual(unbuilt, ['daily'])
-})
+collectionTest(
+  'a total that is counted again still rejects writes, and a rebuild reports one that was dropped',
+  async ({ db, spawn }) => {
+    const process = spawn()
+    await eventsOf(db).put('1', usage(1, 1))
+    await db.json().put('events/id/1', usage(2, 1))
+    const old = new Collection(db, 'events')
+    const dropDaily = async (): Promise<void> => {
+      await old.dropIndex('all')
+      await assert.rejects(old.put('2', usage(1, 0.5)), INVALID)
+      await old.dropIndex('daily')
+    }
+    const events = new Collection(process.db, 'events')
+    // The first two transactions repair the index and renew the total.
+    const { unbuilt } = await process.interleave('txn', dropDaily, () => events.rebuild(), 2)
+    assert.deepEqual(unbuilt, ['daily'])
+  },
+)

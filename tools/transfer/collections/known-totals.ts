@@ -1,7 +1,7 @@
 /** Which collections have totals, and how to make them unready. Import this file dynamically: it loads the recipes. */
 import { randomInt } from 'node:crypto'
 import type { Key } from '../../../shard-map/index.ts'
-import { DEFINITION, possibleOwners } from '../../../src/recipes/collection/index.ts'
+import { DEFINITION, possibleOwners, withGeneration } from '../../../src/recipes/collection/index.ts'
 import type { Put } from '../batches.ts'
 import { collectionOf, definitionIn, totalsIn } from './names.ts'
 
@@ -47,6 +47,6 @@ export function newGeneration(): string {
 /** Gives the totals of a definition a generation that is not ready, and keeps all other fields. */
 export function withUnreadyTotals(value: Uint8Array, generation: string): Uint8Array {
   const definition = definitionIn(value)
-  const indexes = definition?.indexes.map((each) => (each?.total ? { ...each, generation, ready: false } : each))
+  const indexes = definition?.indexes.map((each) => (each?.total ? withGeneration(each, generation) : each))
   return Buffer.from(JSON.stringify({ ...definition, indexes }))
 }
