@@ -154,12 +154,11 @@ export class Calls<Value, Input> {
       hooks.defer(turn)
       state.turn = turn
       await previous
-      try {
-        if (catalog.partitionBy !== undefined) await catalog.verify(hooks.requestOptions())
-        return await call()
-      } finally {
-        release()
-      }
+      return await Promise.try(call).finally(release)
+    }
+    const verified = async <T>(part: Catalog, call: () => Promise<T>): Promise<T> => {
+      if (part.partitionBy !== undefined) await part.verify(hooks.requestOptions())
+      return await call()
     }
     const runWith =
       (options: object): Run =>
@@ -173,12 +172,15 @@ export class Calls<Value, Input> {
           catalog instanceof Master ? catalog.partitionOf(write).then(announce) : undefined
         // It is awaited only in its turn.
         routed?.catch(() => {})
-        const written = inTurn(async () => writeIn(routed ? await routed : catalog, source, write))
+        const written = inTurn(async () => {
+          const part = routed ? await routed : catalog
+          return await verified(part, () => writeIn(part, source, write))
+        })
         if (routed === undefined) announce(catalog)
         return written
       }
     return {
-      ...this.#reading(source.tx, inTurn),
+      ...this.#reading(source.tx, (call) => inTurn(() => verified(catalog, call))),
       create: (id: string, value: Input, options = {}) => this.put(runWith(options), 'create', id, value, options),
       put: (id: string, value: Input, options = {}) => this.put(runWith(options), 'put', id, value, options),
       update: (id: string, change: (old: Value) => Input, options = {}) =>

@@ -42,6 +42,8 @@ export function checkSelection(query: Query): Query {
 export async function delWhere(catalog: Catalog, query: Query, options: RequestOptions): Promise<number> {
   const { layout } = catalog
   const writer = new BulkWriter(catalog, options, true)
+  // A selection by id does not meet the definition, and would find a partitioned collection empty.
+  if (catalog.partitionBy === undefined) await retrying(catalog, options, (request) => catalog.load(request()))
   let cursor: string | undefined
   let limit = PAGE_RECORDS.min
   for (;;) {

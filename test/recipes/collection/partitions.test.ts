@@ -178,7 +178,12 @@ collectionTest('a declaration must agree with the stored partitions', async ({ d
     for (const call of calls) await assert.rejects(call(), mismatch, `${name} ${call}`)
   }
   const plain = new Collection(db, 'events', { indexes: TIME })
-  for (const call of [() => plain.put('2', {}), () => plain.list({ index: 'time' }), () => plain.clear()])
+  for (const call of [
+    () => plain.put('2', {}),
+    () => plain.list({ index: 'time' }),
+    () => plain.clear(),
+    () => plain.delWhere({ from: '1' }),
+  ])
     await assert.rejects(call(), mismatch)
   assert.equal(await plain.get('1'), undefined)
   assert.throws(() => plain.partition('acme'), INVALID)
@@ -287,8 +292,10 @@ test('a partition is written and read while the shard of the master is unavailab
         }
       },
     })
-    const events = partitionedOf(new Process(guarded, 1).db)
-    await events.create('2', usage(1, 1))
+    const { db: own } = new Process(guarded, 1)
+    const events = partitionedOf(own)
+    await own.transact((tx) => events.in(tx).create('2', usage(1, 1)))
+    await events.put('2', usage(1, 1))
     await events.partition('acme').update('1', (old) => ({ ...old, qty: 5 }))
     assert.deepEqual(idsOf(await events.partition('acme').list({ index: 'time' })), ['1', '2'])
     assert.deepEqual(await events.partition('acme').total('all'), { count: 2, sum: { qty: 6 } })
@@ -302,6 +309,7 @@ collectionTest(
     const old = bareOf(db)
     await old.put('1', usage(1, 1, 'first'))
     await events.put('1', usage(1, 1, 'second'))
+    assert.deepEqual((await db.json<{ indexes: unknown }>().get('events/_ix/definition'))?.indexes, [])
     await assert.rejects(events.total('all'), NOT_READY)
     const all = new Collection(process.db, 'events', { partitionBy, totals: { all: TOTALS.all } })
     let count = 2
