@@ -366,8 +366,8 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
     id: 'collection: let a ready index yield to a writer',
     area: 'collections',
     file: 'src/recipes/collection/definition.ts',
-    before: 'return ready || this.declarationOf',
-    after: 'return this.declarationOf',
+    before: 'return ready || wasReady',
+    after: 'return wasReady',
     breaks: 'a ready index has an entry for each of its records',
   },
   {

@@ -27,6 +27,8 @@ test('totals under raw writes', async (t) => {
       return await act()
     }
   }
+  const isWriteOf = (key: string) => (_: string, body: Buffer) =>
+    body.includes(key) || body.includes(Buffer.from(key).toString('base64'))
   const isLoad = (target: string) => target === '/ingest'
   const isVerification = (target: string) => target.startsWith('/snapshots')
 
@@ -120,14 +122,15 @@ test('totals under raw writes', async (t) => {
 
   await t.test('an import ends a build that has passed the records of a batch', async () => {
     await reset()
-    const isWrite = (_: string, body: Buffer) => body.includes('/id/1')
-    const counting = once(isWrite, async () => {
+    let hasCounted = false
+    const counting = once(isWriteOf('t/plain/id/1'), async () => {
+      hasCounted = true
       const [{ generation }] = JSON.parse((await log.store.contents())['t/plain/_ix/definition'] ?? '').indexes
       await client.put(`t/plain/_ix/build/all/${generation}`, '{"after":"1","done":0}')
     })
     await warned('import -', counting, ndjson([['t/plain/id/1', { qty: 7 }]]))
     await build()
-    assert.deepEqual(await states(), ALL_EXACT)
+    assert.deepEqual([hasCounted, await states()], [true, ALL_EXACT])
   })
 
   await t.test('a build that has passed a renewed partition does not mark its master ready', async () => {
@@ -135,14 +138,12 @@ test('totals under raw writes', async (t) => {
     const generation = async () =>
       JSON.parse((await log.store.contents())['t/events/_ix/definition'] ?? '').indexes[0].generation
     let during: unknown
-    const building = once(
-      (_, body) => body.includes('/id/1'),
-      async () => {
-        await a.rebuild()
-        during = await generation()
-      },
-    )
+    const building = once(isWriteOf(`t/${a.prefix}id/1`), async () => {
+      await a.rebuild()
+      during = await generation()
+    })
     await warned('import -', building, ndjson([[`t/${a.prefix}id/1`, { tenant: 'a/é', qty: 7 }]]))
+    assert.equal(typeof during, 'string')
     assert.deepEqual([await states(), (await generation()) === during], [[EXACT, UNREADY, EXACT], false])
   })
 
