@@ -5,6 +5,7 @@
  */
 import type { StoreId } from '../types.ts'
 import { Heat } from './heat.ts'
+import { isAccepting } from './index-entries.ts'
 import type { PlacementIndex } from './placement-index.ts'
 
 /** After this time, rates that started rising together have converged to within the hot threshold. */
@@ -37,7 +38,9 @@ export class HotSpells {
       const load = store.planned.ops + store.planned.writes
       const before = this.#periods.get(store.id)
       const continues = before !== undefined && load > before.peak * DECAYED_RATIO
-      const writesMs = before !== undefined && heat.excess(store, 'writes') > 0 ? before.writesMs + elapsedMs : 0
+      // A store that is down or draining has no share, so any load makes it hot.
+      const hasWrites = isAccepting(store) && heat.excess(store, 'writes') > 0
+      const writesMs = before !== undefined && hasWrites ? before.writesMs + elapsedMs : 0
       periods.set(
         store.id,
         continues

@@ -10,7 +10,14 @@
 import { shardCovers } from '../../map.ts'
 import type { Key, Shard } from '../../types.ts'
 import { isEligibleHost } from '../eligibility.ts'
-import { hasOnlyVoters, type IndexedShard, isDataShard, isIdle, mayNeedSpreading } from '../index-entries.ts'
+import {
+  hasOnlyVoters,
+  type IndexedShard,
+  isAccepting,
+  isDataShard,
+  isIdle,
+  mayNeedSpreading,
+} from '../index-entries.ts'
 import { sharingWith } from '../isolation.ts'
 import { shardProblem } from '../operators/expand.ts'
 import {
@@ -102,7 +109,7 @@ function fitsOnlyInParts(planning: Planning, entry: IndexedShard): boolean {
   const { heat, disks } = planning
   let room = 0
   for (const from of votersOf(entry)) {
-    if (heat.excess(from, 'writes') <= 0 || !planning.hasHeatLasted(from, 'writes')) continue
+    if (!isAccepting(from) || heat.excess(from, 'writes') <= 0 || !planning.hasHeatLasted(from, 'writes')) continue
     const staying = votersOf(entry, from)
     const sharingMax = sharingWith(from, staying)
     for (const to of index.stores()) {

@@ -248,6 +248,10 @@ test('below the split rate, a shard is split only if its writes fit on an idle s
   assert.deepEqual(cut(stores(6), [450]), [], 'no store is hot')
   assert.deepEqual(cut(stores(6), [600, 600]), [], 'a move suffices')
   assert.deepEqual(cut(stores(6), [1_200], {}), [], 'an explicit rate is the only one')
+  for (const absence of [{ liveness: 'suspect' }, { weight: 0 }] as const) {
+    const all = stores(4).map((store, i) => (i === 2 ? { ...store, ...absence } : store))
+    assert.deepEqual(cut(all, [600, 600]), [], 'a store without a share is not hot')
+  }
   const zones = stores(4).map((store, i) => ({ ...store, labels: { zone: `z${Math.min(i, 2)}` } }))
   assert.deepEqual(cut(zones, [1_200]), [2])
   const keySamples = [1, 2].map((n) => ({ key: `k0000${n}`, hits: 50 }))
