@@ -12,10 +12,11 @@ import type { RequestContext } from './request-context.ts'
 
 /** Limits concurrent split-key searches, each of which reads several megabytes. */
 const SPLIT_KEY_SEARCHES_MAX = 2
-/** A search that has taken this long accepts a long key, because the placement driver waits only 5 s for the reply. */
+/**
+ * A search that has taken this long accepts a key that is long or cuts transactions, because the placement driver waits only
+ * 5 s for the reply.
+ */
 const SLOW_SEARCH_MS = 1_000
-/** After this long, it also accepts a key that cuts transactions. */
-const OVERDUE_SEARCH_MS = 3_000
 
 export class SplitKeyRequests {
   readonly #store: RequestContext
@@ -40,11 +41,11 @@ export class SplitKeyRequests {
     }
     this.#searches++
     const { data, clock } = this.#store.options
-    const startedMs = clock.nowMs()
-    const isWithin = (durationMs: number): boolean => clock.nowMs() - startedMs < durationMs
+    const slowAtMs = clock.nowMs() + SLOW_SEARCH_MS
+    const hasTime = (): boolean => clock.nowMs() < slowAtMs
     const alternativesTo = (middle: Key): readonly Key[] =>
-      isWithin(OVERDUE_SEARCH_MS) ? (replica.load.sampler?.alternativesTo(middle) ?? []) : []
-    findSplitKey(data, dataRange(replica.shard), alternativesTo, () => isWithin(SLOW_SEARCH_MS)).then(
+      hasTime() ? (replica.load.sampler?.alternativesTo(middle) ?? []) : []
+    findSplitKey(data, dataRange(replica.shard), alternativesTo, hasTime).then(
       (key) => {
         this.#searches--
         call.respond({ kind: 'middle', key })
