@@ -1,3 +1,4 @@
+import { PLAN_SETTINGS_DEFAULT } from '../../../shard-map/index.ts'
 import type { ShardStats } from '../../protocol/index.ts'
 import { SAMPLES_MIN } from '../replica/key-sampler.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -34,7 +35,7 @@ export function sampleBusiest(replicas: readonly Replica[]): Map<number, ShardSt
   let bytes = 0
   for (const replica of busiest.slice(0, SAMPLED_SHARDS_MAX)) {
     const { load, group } = replica
-    const stable = load.sampler?.stableParts() ?? []
+    const stable = load.sampler?.stableParts(isSplitForWrites(load.rates) ? 'write' : undefined) ?? []
     const isSequential = stable.length === 0
     const samples = isSequential ? (load.sampler?.parts(SAMPLES_MIN) ?? []) : stable
     const hotKeys = load.sampler?.hotKeys(load.rates) ?? []
@@ -43,6 +44,12 @@ export function sampleBusiest(replicas: readonly Replica[]): Map<number, ShardSt
     figures.set(group, { ...statisticsOf(replica), samples, isSequential, hotKeys })
   }
   return figures
+}
+
+/** Below the default split rate, only the writes can cause a split, so its key must divide them. */
+function isSplitForWrites({ readsPerSecond, writesPerSecond }: ShardStats['load']): boolean {
+  const { split, merge } = PLAN_SETTINGS_DEFAULT
+  return writesPerSecond > 4 * merge.opsPerSecond && readsPerSecond + writesPerSecond < split.opsPerSecond
 }
 
 /** An allocation-free check that an idle shard has nothing to report, which is the common case on a large store. */

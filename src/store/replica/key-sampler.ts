@@ -50,6 +50,7 @@ interface Slot {
 /** A possible split key between two neighbouring sampled keys. */
 interface Gap {
   readonly key: Key
+  readonly previous: Key
   /** The sampled key that follows, which has `hits` samples. */
   readonly next: Key
   readonly hits: number
@@ -120,18 +121,20 @@ export class KeySampler {
   }
 
   /**
-   * Like `parts`, but the split key must divide the load over time: the key after it occurs in the oldest half of the
-   * samples, and it also divides the newest quarter. Returns nothing if that rules out all of them, as for ascending
-   * keys, whose load would all go to one side of any split.
+   * Like `parts`, but the split key must divide the load over time: a key next to it occurs in the oldest half of the
+   * samples, and it also divides the newest quarter, or those of its samples that are of `kind`. Returns nothing if that
+   * rules out all of them, as for ascending keys, whose load would all go to one side of any split.
    */
-  stableParts(): readonly KeySample[] {
+  stableParts(kind?: SampleKind): readonly KeySample[] {
     const { size } = this
     if (size < SAMPLES_MIN) return []
-    const keys = this.#slots.toSorted((a, b) => a.sequence - b.sequence).map(({ key }) => key)
-    const oldest = new Set(keys.slice(0, size >> 1))
-    const newest = keys.slice(-(size >> 2))
+    const slots = this.#slots.toSorted((a, b) => a.sequence - b.sequence)
+    const oldest = new Set(slots.slice(0, size >> 1).map(({ key }) => key))
+    const newest = slots.slice(-(size >> 2)).filter((slot) => slot.kind === (kind ?? slot.kind))
     return this.#buckets(
-      ({ next }) => oldest.has(next) && divides(newest.filter((each) => each < next).length, newest.length),
+      ({ previous, next }) =>
+        (oldest.has(previous) || oldest.has(next)) &&
+        divides(newest.filter(({ key }) => key < next).length, newest.length),
     )
   }
 
@@ -181,7 +184,7 @@ export class KeySampler {
     for (const { key: next, hits } of countKeys(this.#slots)) {
       const before = gaps.at(-1)
       if (before === undefined) {
-        gaps.push({ key: next, next, hits, left: 0, cut: 0 })
+        gaps.push({ key: next, previous: next, next, hits, left: 0, cut: 0 })
         continue
       }
       // The key follows the transactions that end in the gap, and precedes those that begin after them.
@@ -191,7 +194,7 @@ export class KeySampler {
       while (opened < firsts.length && (firsts[opened] as Key) <= lower) opened++
       const first = firsts[opened] ?? next
       const key = shortestSeparator(lower, first < next ? first : next)
-      gaps.push({ key, next, hits, left: before.left + before.hits, cut: opened - closed })
+      gaps.push({ key, previous: before.next, next, hits, left: before.left + before.hits, cut: opened - closed })
     }
     return gaps
   }

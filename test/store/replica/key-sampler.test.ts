@@ -401,3 +401,18 @@ test('sequential keys yield no split key, except between two sequences', () => {
     assert.deepEqual(new Set(two), new Set(['no-samples', 'b']))
   }
 })
+
+test('ascending writes have no split key, although the reads beside them have one', () => {
+  const offers = (kind?: 'write'): number => {
+    const random = new SeededRandom(3)
+    const sampler = new KeySampler(random)
+    let count = 0
+    for (let i = 1_000; i < 5_000; i++) {
+      if (i % 4 === 0) sampler.take(name(random.below(i)), 'read')
+      else sampler.take(name(i), 'write')
+      if (i % 100 === 0 && middleOfLoad(SHARD, sampler.stableParts(kind), PLAN_SETTINGS_DEFAULT).ok) count++
+    }
+    return count
+  }
+  assert.deepEqual([offers() > 0, offers('write')], [true, 0])
+})
