@@ -394,8 +394,8 @@ export function currentOf({ indexes }: Definition, { name, generation }: Index):
 }
 
 /** The total with a new generation that is not ready. */
-export function withGeneration(total: Index, generation: string): Index {
-  return { ...total, ...(total.ready && { wasReady: true }), generation, ready: false }
+export function withGeneration<Total extends { readonly ready?: unknown }>(total: Total, generation: string): Total {
+  return { ...total, ...(total.ready === true && { wasReady: true }), generation, ready: false }
 }
 
 /** Replaces the index with the same name. */
