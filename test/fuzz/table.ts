@@ -32,6 +32,7 @@ const NO_DECODERS: Readonly<Record<string, string>> = {
   'src/console/parts/cluster/labels.ts#readLabels': 'reads a field of a dialog, and has a property test',
   'src/console/api/reads.ts#readData': 'asks a gateway, and hands its answer on',
   'src/console/views/data.ts#readKeyPage': 'requests a page from a gateway',
+  'src/recipes/collection/queries.ts#readPage': 'requests records from a cluster',
   'src/recipes/collection/writes.ts#readKeys': 'requests keys from a cluster',
   'src/executor/timed-reader.ts#TimedReader': 'measures the time that reads take',
   'src/node/settings-reader.ts#SettingsReader': 'requests the settings from the placement driver',

@@ -33,6 +33,7 @@ import { decodeDetails, encodeDetails } from '../../src/protocol/coordination/jo
 import { decodeLock, encodeLock } from '../../src/protocol/coordination/lock-value.ts'
 import { FlotillaError } from '../../src/protocol/index.ts'
 import { parseDefinition } from '../../src/recipes/collection/definition.ts'
+import { decodeGroup, parseProgress } from '../../src/recipes/collection/groups.ts'
 import { Layout } from '../../src/recipes/collection/layout.ts'
 import { parseExact, parseRecord, recordText } from '../../src/recipes/collection/record-json.ts'
 import { parseKept, withInputs, withPatches } from '../../src/recipes/queue/kept-defaults.ts'
@@ -175,6 +176,18 @@ export const TEXT_DECODERS: readonly Decoder[] = [
       bytesOf('{"a":1.50,"b":{"c":1e3}}'),
       bytesOf('{"a":true,"b":{"c":"\\ud800"}}'),
     ],
+  },
+  {
+    name: 'group of a total',
+    covers: ['src/recipes/collection/groups.ts#decodeGroup', 'src/recipes/collection/layout.ts#decodeField'],
+    decode: (bytes) => decodeGroup(INDEX, textOf(bytes)) !== undefined,
+    seeds: ['t10000000086400000000000!sa#20b!', 'nbff0000000000000!a!', 'b1!s~7e!'].map(bytesOf),
+  },
+  {
+    name: 'position of a build',
+    covers: ['src/recipes/collection/groups.ts#parseProgress'],
+    decode: (bytes) => parseProgress(bytes).after !== undefined,
+    seeds: [bytesOf('{"after":"u1","done":500}')],
   },
   {
     name: 'HTTP target',

@@ -211,8 +211,8 @@ export class Catalog implements Declared {
     return this.#forWrites
   }
 
-  /** Adds the declared indexes to the stored definition. They are ready at once only if there are no records. */
-  protected establish(request: () => RequestOptions, isExplicit: boolean): Promise<Version> {
+  /** For `register`. Adds the declared indexes to the stored definition. They are ready at once only if there are no records. */
+  establish(request: () => RequestOptions, isExplicit: boolean): Promise<Version> {
     const { layout, partitionBy } = this
     return this.#change(request, async (definition) => {
       const missing = this.#missing(definition, isExplicit)
@@ -240,7 +240,7 @@ export class Catalog implements Declared {
     return true
   }
 
-  protected async rejectPlainRecords(request: RequestOptions): Promise<void> {
+  async rejectPlainRecords(request: RequestOptions): Promise<void> {
     if (!(await this.isEmpty(this.layout.allRecords, request))) throw this.#otherPartitions(UNDEFINED)
   }
 

@@ -100,10 +100,13 @@ export function keysOfGroup(total: Index, group: string): string[] {
   return Array.from({ length: 1 + sumsOf(total).length }, (_, slot) => group + slot)
 }
 
-/** `fields` is a group without the total's prefix. */
-export function decodeGroup(total: Index, fields: string): Record<string, Scalar | null> {
+/** `fields` is a group without the total's prefix. Returns undefined if it is malformed. */
+export function decodeGroup(total: Index, fields: string): Record<string, Scalar | null> | undefined {
   const parts = fields.split('!')
-  return Object.fromEntries(total.fields.map((field, i) => [field, decodeField(parts[i] ?? '')]))
+  const values = total.fields.map((field, i) => [field, decodeField(parts[i] ?? '')] as const)
+  return values.some(([, value]) => value === undefined)
+    ? undefined
+    : (Object.fromEntries(values) as Record<string, Scalar>)
 }
 
 /** The progress of a build: every record up to the id `after` is indexed or counted. */

@@ -334,8 +334,9 @@ export function encodeField(value: Scalar, { ignoreCase }: Pick<Index, 'ignoreCa
   return `${text}!`
 }
 
-/** The value of an encoded field without its terminator. A time becomes ISO text. */
-export function decodeField(part: string): Scalar | null {
+/** The value of an encoded field without its terminator. A time becomes ISO text. Undefined if it is malformed. */
+export function decodeField(part: string): Scalar | null | undefined {
+  if (!/^(?:s|a$|b[01]$|n[\da-f]{16}$|t\d{23}$)/.test(part)) return undefined
   const text = part.slice(1)
   switch (part[0]) {
     case 's':
@@ -348,8 +349,10 @@ export function decodeField(part: string): Scalar | null {
       return BITS.getFloat64(0)
     }
     case 't': {
-      const seconds = new Date((Number(text.slice(0, 14)) - SECONDS_BIAS) * 1000).toISOString().slice(0, -4)
-      return `${seconds}${text.slice(14, text.endsWith('000000') ? 17 : undefined)}Z`
+      const json: string | null = new Date((Number(text.slice(0, 14)) - SECONDS_BIAS) * 1000).toJSON()
+      return json === null
+        ? undefined
+        : `${json.slice(0, -4)}${text.slice(14, text.endsWith('000000') ? 17 : undefined)}Z`
     }
     default:
       return null

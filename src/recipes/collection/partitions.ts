@@ -154,7 +154,7 @@ export class Copy extends Catalog {
     return (await this.master.load(options)).definition.indexes.find((each) => each.name === name)
   }
 
-  protected override async establish(request: () => RequestOptions): Promise<Version> {
+  override async establish(request: () => RequestOptions): Promise<Version> {
     for (;;) {
       const version = await this.load(request())
       if (this.isComplete(version.definition)) return version

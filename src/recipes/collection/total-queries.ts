@@ -8,7 +8,7 @@ import { FlotillaError } from '../../protocol/error-api/index.ts'
 import { type Declaration, isSameIndex } from './declarations.ts'
 import { currentOf } from './definition.ts'
 import { decodeGroup, groupOfKey, keysOfGroup, sumsOf } from './groups.ts'
-import type { Index } from './layout.ts'
+import type { Index, Layout } from './layout.ts'
 import { inLanes, partsIn } from './partitions.ts'
 import { INDEX_CHANGED, LIMIT_DEFAULT, notReady, type Place, readChecked, toLimit, withReady } from './queries.ts'
 import { boundsOf, type Query, type Range, type Term, termsOf, toCursor } from './query-range.ts'
@@ -44,7 +44,7 @@ export async function groups(reader: Place, name: string, query: Query): Promise
     for await (const group of groupsIn(reader, total, rowsByGroup(reader, boundsOf(base, range), keys)))
       if (found.push(group) > limit) break
     const items = found.slice(0, limit).map(({ key, values }) => ({
-      group: decodeGroup(total, key.slice(base.length)),
+      group: decodeGroup(total, key.slice(base.length)) ?? rejectMalformed(layout, total),
       ...toSums(total, values),
     }))
     const last = found[limit] && present(found[limit - 1], 'a group').key.slice(base.length + range.fixed.length)
@@ -140,15 +140,14 @@ async function* groupsIn({ catalog }: Place, total: Index, rows: AsyncIterable<R
       group = { key: groupOfKey(key), values: keysOfGroup(total, '').map(() => 0) }
     }
     const [slot, value] = [Number(key.at(-1)), Number(bytesToLatin1(row.value))]
-    if (!(slot < group.values.length) || !Number.isSafeInteger(value))
-      throw invalid(
-        'INVALID_VALUE',
-        `the total ${total.name} of ${catalog.layout.title} is malformed`,
-        'call rebuild()',
-      )
+    if (!(slot < group.values.length) || !Number.isSafeInteger(value)) rejectMalformed(catalog.layout, total)
     group.values[slot] = value
   }
   if (group?.values[0]) yield group
+}
+
+function rejectMalformed({ title }: Layout, { name }: Index): never {
+  throw invalid('INVALID_VALUE', `the total ${name} of ${title} is malformed`, 'call rebuild()')
 }
 
 /** Yields the keys of a range, those of each group from one instant. `limit` exceeds the keys of a group. */
