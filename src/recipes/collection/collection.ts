@@ -148,12 +148,7 @@ export class Collection<
    * const { items } = await events.partition('acme').list({ index: 'time', reverse: true })
    */
   partition(value: PartitionValue): Partition<Value, Indexes, Input, Totals> {
-    const { client, layout } = this.#catalog
-    return new Collection<Value, Indexes, Input, Totals, undefined>(
-      client,
-      layout.name,
-      this.#calls.partition(value) as object,
-    )
+    return collectionOf<Value, Indexes, Input, Totals>(this.#calls.partition(value))
   }
 
   /** Yields the name of each partition that has been written and not cleared, in an order that has no meaning. */
@@ -454,6 +449,12 @@ export class Collection<
     if (!(this.#catalog instanceof Copy)) return this.#catalog
     throw invalidArgument(`${call} applies to all partitions`, 'call it on the whole collection')
   }
+}
+
+/** It is outside the class, because the bundler renames a class that refers to itself. */
+function collectionOf<Value, Indexes extends AnyIndexes, Input, Totals extends AnyTotals>(calls: Calls<Value, Input>) {
+  const { client, layout } = calls.catalog
+  return new Collection<Value, Indexes, Input, Totals, undefined>(client, layout.name, calls as object)
 }
 
 function checkMaintenance(call: string, options: MaintenanceOptions): MaintenanceOptions {
