@@ -308,7 +308,7 @@ collectionTest(
     const events = partitionedOf(process.db)
     const old = bareOf(db)
     await old.put('1', usage(1, 1, 'first'))
-    await events.put('1', usage(1, 1, 'second'))
+    await refsOf(db).put('1', usage(1, 1, 'second'))
     assert.deepEqual((await db.json<{ indexes: unknown }>().get('events/_ix/definition'))?.indexes, [])
     await assert.rejects(events.total('all'), NOT_READY)
     const all = new Collection(process.db, 'events', { partitionBy, totals: { all: TOTALS.all } })
