@@ -64,7 +64,14 @@ export type { DiskTrend } from './plan/disk-trend.ts'
 export { explainShard, explainStore } from './plan/explain.ts'
 export { HotSpells } from './plan/hot-spells.ts'
 export type { Hold, IndexedShard } from './plan/index-entries.ts'
-export { type Amounts, type Dimension, type IndexedStore, isAccepting, isLost } from './plan/index-entries.ts'
+export {
+  type Amounts,
+  type Dimension,
+  type IndexedStore,
+  isAccepting,
+  isLost,
+  mayNeedSpreading,
+} from './plan/index-entries.ts'
 export { healthyStore, indexOfMap, type KnownStatistics } from './plan/index-of-map.ts'
 export { IndexedSet } from './plan/indexed-set.ts'
 export { type AppliedStep, applyStep, isJoint } from './plan/operators/apply-step.ts'

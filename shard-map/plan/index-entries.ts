@@ -135,7 +135,10 @@ export function classesOf(entry: IndexedShard, settings: PlanSettings): ShardCla
  * Whether the shard has enough writes to be split for an idle store below the split rate. That takes twice as many as a
  * merge can bring together.
  */
-export function mayNeedSpreading({ writesPerSecond }: ShardStatistics, { split, merge }: PlanSettings): boolean {
+export function mayNeedSpreading(
+  { writesPerSecond }: Pick<ShardStatistics, 'writesPerSecond'>,
+  { split, merge }: PlanSettings,
+): boolean {
   return split.sparedStoreShare !== undefined && writesPerSecond > 4 * merge.opsPerSecond
 }
 

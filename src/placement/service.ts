@@ -1,5 +1,6 @@
 import {
   PLACEMENT_SHARD,
+  type PlanSettings,
   planBootstrap,
   type Shard,
   type ShardId,
@@ -10,6 +11,7 @@ import {
 import { alignedDelayMs, assert, type Policy, type Timer, unreachable } from '../base/index.ts'
 import {
   assignIdentity,
+  type ClusterConfig,
   clusterIdentityIn,
   encodePlacementCommand,
   isForgotten,
@@ -43,6 +45,7 @@ import type { PlacementOptions } from './options.ts'
 import { ClusterPolicy } from './policy/cluster-policy.ts'
 import { snapshotFloor } from './progress/movements.ts'
 import { Registration } from './registration.ts'
+import { driverSettings } from './settings/driver-settings.ts'
 import { SettingsPublisher } from './settings-publisher.ts'
 import { changesFor, isMergedAway, ShardReports } from './shard-reports.ts'
 import { TimeKeeper } from './time-keeper.ts'
@@ -101,6 +104,10 @@ export class PlacementService implements PlacementHandler {
 
   get startupSettings(): Policy {
     return this.#policy.own
+  }
+
+  planSettings(config: ClusterConfig): PlanSettings {
+    return driverSettings(config, this.#policy.own).plan
   }
 
   start(store: RequestContext): void {

@@ -78,7 +78,7 @@ export const LOAD_MUTANTS: readonly Mutant[] = [
     id: 'split a shard for ascending keys',
     area: 'load',
     file: 'src/store/heartbeats/shard-statistics.ts',
-    before: "stableParts(isSplitForWrites(load.rates) ? 'write' : undefined)",
+    before: "stableParts(isSplitForWrites(load.rates, settings) ? 'write' : undefined)",
     after: 'parts(SAMPLES_MIN)',
     breaks: 'a split by load spreads the load',
   },

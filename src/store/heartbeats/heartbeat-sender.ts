@@ -1,17 +1,19 @@
 import {
   isRegistered,
   PLACEMENT_SHARD,
+  PLAN_SETTINGS_DEFAULT,
   type ShardMap,
   type StoreId,
   type StoreInfo,
   storeById,
 } from '../../../shard-map/index.ts'
-import { alignedDelayMs, type Logger, type Policy, type Timer } from '../../base/index.ts'
+import { alignedDelayMs, type Logger, type Timer } from '../../base/index.ts'
 import { callStore, type Reply, type Request, type ShardStats, type StoreHeartbeat } from '../../protocol/index.ts'
 import type { DiskMonitor } from '../disk/disk-monitor.ts'
 import type { Readiness } from '../health/readiness.ts'
 import type { IdFence } from '../lifecycle/id-fence.ts'
 import type { Replica } from '../replica/replica.ts'
+import type { PlacementHandler } from '../requests/request-context.ts'
 import type { StoreService } from '../service.ts'
 import type { StoreContext } from '../store-context.ts'
 import { isFullScanRound } from '../turn/recently-active.ts'
@@ -33,7 +35,7 @@ const REQUEST_TIMEOUT_MS = 2_000
 interface Host extends StoreContext {
   readonly disk: Pick<DiskMonitor, 'figures' | 'state' | 'isLogDisk'>
   readonly settings: SettingsCache
-  readonly placement: { readonly startupSettings?: Policy } | undefined
+  readonly placement: Pick<PlacementHandler, 'startupSettings' | 'planSettings'> | undefined
   readonly formats: Formats
   readonly time: ClusterClock
   readonly fence: Pick<IdFence, 'requestIfNeeded'>
@@ -200,7 +202,11 @@ export class HeartbeatSender implements StoreService {
     const candidates = (isFullScan ? [...replicas.values()] : this.#possiblyChanged()).filter(
       ({ group }) => group !== PLACEMENT_SHARD,
     )
-    const sampled = sampleBusiest(candidates.filter(({ isLeader }) => isLeader))
+    const settings = store.placement?.planSettings?.(store.settings.config) ?? PLAN_SETTINGS_DEFAULT
+    const sampled = sampleBusiest(
+      candidates.filter(({ isLeader }) => isLeader),
+      settings,
+    )
     for (const replica of candidates) {
       if (replica.isLeader) {
         const { shard } = replica

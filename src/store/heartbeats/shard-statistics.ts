@@ -1,4 +1,4 @@
-import { PLAN_SETTINGS_DEFAULT } from '../../../shard-map/index.ts'
+import { mayNeedSpreading, type PlanSettings } from '../../../shard-map/index.ts'
 import type { ShardStats } from '../../protocol/index.ts'
 import { SAMPLES_MIN } from '../replica/key-sampler.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -27,7 +27,7 @@ export function statisticsOf(replica: Replica): ShardStats {
 }
 
 /** Returns statistics with key samples for the busiest replicas, within a total size limit. */
-export function sampleBusiest(replicas: readonly Replica[]): Map<number, ShardStats> {
+export function sampleBusiest(replicas: readonly Replica[], settings: PlanSettings): Map<number, ShardStats> {
   const ops = ({ load: { rates } }: Replica): number => rates.readsPerSecond + rates.writesPerSecond
   const busiest = replicas.filter(({ load }) => (load.sampler?.size ?? 0) >= SAMPLES_MIN)
   busiest.sort((a, b) => ops(b) - ops(a) || a.group - b.group)
@@ -35,7 +35,7 @@ export function sampleBusiest(replicas: readonly Replica[]): Map<number, ShardSt
   let bytes = 0
   for (const replica of busiest.slice(0, SAMPLED_SHARDS_MAX)) {
     const { load, group } = replica
-    const stable = load.sampler?.stableParts(isSplitForWrites(load.rates) ? 'write' : undefined) ?? []
+    const stable = load.sampler?.stableParts(isSplitForWrites(load.rates, settings) ? 'write' : undefined) ?? []
     const isSequential = stable.length === 0
     const samples = isSequential ? (load.sampler?.parts(SAMPLES_MIN) ?? []) : stable
     const hotKeys = load.sampler?.hotKeys(load.rates) ?? []
@@ -46,10 +46,9 @@ export function sampleBusiest(replicas: readonly Replica[]): Map<number, ShardSt
   return figures
 }
 
-/** Below the default split rate, only the writes can cause a split, so its key must divide them. */
-function isSplitForWrites({ readsPerSecond, writesPerSecond }: ShardStats['load']): boolean {
-  const { split, merge } = PLAN_SETTINGS_DEFAULT
-  return writesPerSecond > 4 * merge.opsPerSecond && readsPerSecond + writesPerSecond < split.opsPerSecond
+/** Below the split rate, only the writes can cause a split, so its key must divide them. */
+function isSplitForWrites(load: ShardStats['load'], settings: PlanSettings): boolean {
+  return mayNeedSpreading(load, settings) && load.readsPerSecond + load.writesPerSecond < settings.split.opsPerSecond
 }
 
 /** An allocation-free check that an idle shard has nothing to report, which is the common case on a large store. */

@@ -1,5 +1,7 @@
 /** The store components that request handlers need in addition to `StoreContext`. */
+import type { PlanSettings } from '../../../shard-map/index.ts'
 import type { Policy } from '../../base/index.ts'
+import type { ClusterConfig } from '../../machine/index.ts'
 import type { ExecuteRequest } from '../../protocol/index.ts'
 import type { DiskMonitor } from '../disk/disk-monitor.ts'
 import type { DiskReserve } from '../disk/disk-reserve.ts'
@@ -47,6 +49,8 @@ export interface CommandExecutor {
 export interface PlacementHandler {
   /** The placement settings of this store's configuration, for its heartbeats. */
   readonly startupSettings?: Policy
+  /** The settings with which this store would plan as the placement driver. */
+  planSettings?(config: ClusterConfig): PlanSettings
   start(store: RequestContext): void
   /** Saves the cluster clock before a shutdown. Returns a promise if the store should wait for the commit. */
   checkpointTime?(): Promise<void> | undefined

@@ -2,7 +2,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SeededRandom, silentEvents } from '../../../src/base/index.ts'
-import { isSignificant, isUnchanged, statisticsOf } from '../../../src/store/heartbeats/shard-statistics.ts'
+import { driverSettings } from '../../../src/placement/settings/driver-settings.ts'
+import {
+  isSignificant,
+  isUnchanged,
+  sampleBusiest,
+  statisticsOf,
+} from '../../../src/store/heartbeats/shard-statistics.ts'
+import { KeySampler } from '../../../src/store/replica/key-sampler.ts'
 import { LoadMeter } from '../../../src/store/replica/load-meter.ts'
 import { MemberHealth } from '../../../src/store/replica/member-health.ts'
 import type { Replica } from '../../../src/store/replica/replica.ts'
@@ -48,4 +55,21 @@ test('the end of the tentative period is reported even for an empty, idle shard'
       [false, true, true],
     )
   }
+})
+
+test('reads beside ascending writes offer a split key only at the split rate in force', () => {
+  const offers = (...settings: [string, number][]): boolean => {
+    const { plan } = driverSettings({ version: 1, settings: new Map(settings) }, new Map())
+    const random = new SeededRandom(3)
+    const sampler = new KeySampler(random)
+    const load = { sampler, rates: { readsPerSecond: 200, writesPerSecond: 600 } }
+    const replica = { ...elected(true), load } as unknown as Replica
+    for (let i = 1_000; i < 5_000; i++) {
+      if (i % 4 === 0) sampler.take(String(random.below(i)).padStart(4, '0'), 'read')
+      else sampler.take(String(i), 'write')
+      if (i % 100 === 0 && sampleBusiest([replica], plan).get(7)?.isSequential === false) return true
+    }
+    return false
+  }
+  assert.deepEqual([offers(), offers(['placement.split.opsPerSecond', 700])], [false, true])
 })
