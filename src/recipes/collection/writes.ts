@@ -130,7 +130,7 @@ async function writeOnce(
     const isReadFirst = needsRecord(write) || write.ifRevision !== undefined
     let old = isReadFirst ? await read() : undefined
     checkRevision(catalog.layout, write, old)
-    if (old === undefined && needsRecord(write)) return NOTHING
+    if (old === undefined && needsRecord(write)) return await nothingIn(catalog, request)
     const version = await catalog.forWrites(request)
     if (!isReadFirst && write.kind === 'put' && !isBlind(write, version)) old = await read()
     const written = (await tryPredicted(catalog, version, [write], [old], request))?.[0]
@@ -142,6 +142,12 @@ async function writeOnce(
     (tx) => writeIn(catalog, toTxSource(catalog, present(txScopeOf(tx)?.hooks, 'the transaction')), write),
     { ...request(), ...(ifHolding && { ifHolding }) },
   )
+}
+
+/** Code that omits `partitionBy` finds no record. It reads the definition once, so that it does not report one as absent. */
+async function nothingIn(catalog: Catalog, request: () => RequestOptions): Promise<Written> {
+  if (catalog.partitionBy === undefined && !catalog.isStored) await catalog.load(request())
+  return NOTHING
 }
 
 function needsRecord({ kind }: Write): boolean {
@@ -377,7 +383,8 @@ export async function writeIn(catalog: Catalog, source: TxSource, write: Write):
   const ahead = queue[0] === write ? queue.splice(0, LIMITS.batchOpsMax - 1) : []
   const isIdle = (record: Uint8Array | undefined): boolean =>
     record === undefined && needsRecord(write) && !write.ifRevision
-  if (!catalog.isRegistered && needsRecord(write) && isIdle(await tx.get(key))) return NOTHING
+  if (!catalog.isRegistered && needsRecord(write) && isIdle(await tx.get(key)))
+    return await nothingIn(catalog, hooks.requestOptions)
   // Registration commits on its own, because an exclusive lock on the definition would block every writer.
   await catalog.forWrites(hooks.requestOptions)
   if (ahead.length > 0) await readAhead(catalog, source, ahead)

@@ -180,6 +180,9 @@ collectionTest('a declaration must agree with the stored partitions', async ({ d
   const plain = new Collection(db, 'events', { indexes: TIME })
   for (const call of [
     () => plain.put('2', {}),
+    () => plain.del('1'),
+    () => plain.update('1', (old) => old),
+    () => db.transact((tx) => plain.in(tx).del('1')),
     () => plain.list({ index: 'time' }),
     () => plain.clear(),
     () => plain.delWhere({ from: '1' }),
