@@ -8,6 +8,8 @@ import { percentEncode } from '../cli/index.ts'
 export const ALL_KEYS: KeySpan = { start: '', end: undefined }
 export const MIRROR_CHECKPOINTS = 'flotilla/mirrors/'
 export const FEED_CHECKPOINTS = 'flotilla/feeds/'
+/** Ends the key of a collection's definition, as in the recipes, which are too large to load for every command. */
+export const DEFINITION = '/_ix/definition'
 
 /** False for the checkpoints of mirrors and feeds and the status of backups, which belong to their own cluster. */
 export function isUserKey(key: Key): boolean {

@@ -6,13 +6,11 @@ import type { EntryDocument } from '../../../src/gateway/documents/index.ts'
 import { keyOf } from '../../cli/index.ts'
 import type { Put } from '../../transfer/batches.ts'
 import { putsOfRecords } from '../../transfer/bulk/ingest.ts'
+import { DEFINITION } from '../../transfer/keys.ts'
 import { mergedLines } from '../changes.ts'
 import { type BackupFile, formatOfFile } from '../manifest.ts'
 import { blocksOf, type ReadRecordFile } from '../record-file.ts'
 import type { Storage } from '../storage/storage.ts'
-
-/** As in the recipes, which are too large to load for every command. */
-const DEFINITION = '/_ix/definition'
 
 /** Yields packed records in key order. Every call yields the same chunks. */
 export type Partition = () => AsyncGenerator<Buffer>

@@ -38,6 +38,12 @@ export class KnownTotals {
   }
 }
 
+/** The possible collections to which those keys belong that resemble a definition. */
+export function ownersOf(keys: readonly Key[]): Key[] {
+  const definitions = keys.filter((key) => key.endsWith(DEFINITION))
+  return [...new Set(definitions.flatMap((key) => possibleOwners(`${key.slice(0, -DEFINITION.length)}/`)))]
+}
+
 export function newGeneration(): string {
   return randomInt(36 ** GENERATION_CHARS)
     .toString(36)
@@ -45,7 +51,7 @@ export function newGeneration(): string {
 }
 
 /** Gives the totals of a definition a generation that is not ready, and keeps all other fields. */
-export function withUnreadyTotals(value: Uint8Array, generation: string): Uint8Array {
+export function withUnreadyTotals(value: Uint8Array, generation: string): Buffer {
   const definition = definitionIn(value)
   const indexes = definition?.indexes.map((each) => (each?.total ? withGeneration(each, generation) : each))
   return Buffer.from(JSON.stringify({ ...definition, indexes }))

@@ -1,11 +1,15 @@
-/** A key range of another Flotilla cluster, as the source of a mirror. */
+/**
+ * A key range of another Flotilla cluster, as the source of a mirror. A transaction can arrive in parts, and no query could
+ * notice the wrong total that this leaves. The definitions of collections are therefore read with their totals not ready.
+ */
 import type { Key } from '../../../shard-map/index.ts'
+import { rangeContains } from '../../../src/base/index.ts'
 import type { KeySpan } from '../../../src/protocol/index.ts'
 import { keyOf, write } from '../../cli/index.ts'
 import type { ClusterConnection } from '../cluster-connection.ts'
 import { clusterIds, type Identity } from '../identity.ts'
 import { KeyStream } from '../key-stream.ts'
-import { isUserKey, keyAfter } from '../keys.ts'
+import { DEFINITION, isUserKey, keyAfter } from '../keys.ts'
 import { Changes, type Entry, type KeyPage, type Source } from '../source.ts'
 
 /** Backpressure: the stream is not read while this many changed keys are buffered. */
@@ -18,6 +22,8 @@ export class FlotillaSource implements Source {
   position: string | undefined
   readonly #cluster: ClusterConnection
   readonly #span: KeySpan
+  /** The target has no keys of this generation, because a write there stops the mirror. */
+  #generation: string | undefined
   #stream: KeyStream | undefined
   #changes = new Changes()
 
@@ -57,8 +63,21 @@ export class FlotillaSource implements Source {
     return { keys: [], next: undefined }
   }
 
-  read(keys: readonly Key[]): Promise<readonly (Entry | undefined)[]> {
-    return this.#cluster.read(keys)
+  async read(keys: readonly Key[]): Promise<readonly (Entry | undefined)[]> {
+    const entries = await this.#cluster.read(keys)
+    if (!keys.some((key) => key.endsWith(DEFINITION))) return entries
+    const { KnownTotals, newGeneration, ownersOf, withUnreadyTotals } = await import('../collections/known-totals.ts')
+    const known = new KnownTotals()
+    const owners = ownersOf(keys).filter((name) => rangeContains(this.#span, name + DEFINITION))
+    const definitions = owners.length === 0 ? [] : await this.#cluster.read(owners.map((name) => name + DEFINITION))
+    for (const [i, name] of owners.entries()) known.add(name, definitions[i]?.value)
+    const generation = this.#generation ?? newGeneration()
+    this.#generation = generation
+    return entries.map((entry, i) =>
+      entry && known.definedBy({ key: keys[i] ?? '', value: entry.value }) !== undefined
+        ? { ...entry, value: withUnreadyTotals(entry.value, generation) }
+        : entry,
+    )
   }
 
   async close(): Promise<void> {

@@ -112,12 +112,15 @@ test('an import with the token of one partition makes only its totals unready', 
   assert.deepEqual(await states(), ALL_EXACT)
 })
 
-test('a mirror that has caught up has exact totals, and a rebuild repairs a write that arrived in part', async (t) => {
-  const { url, b } = await startSales(t)
+test('the totals of a mirror are not ready, so a write that arrived in part is counted by the rebuild', async (t) => {
+  const { url, b, client, plain } = await startSales(t)
+  const lookalike = { qty: 5, ...JSON.parse(new TextDecoder().decode(await client.get('t/plain/_ix/definition'))) }
+  await plain.put('x/_ix/definition', lookalike)
   const target = await startFlotilla(t)
-  const { states } = collectionsIn(target.client)
+  const { states, plain: mirrored } = collectionsIn(target.client)
   assertExit(await run(['mirror', url, target.url, '--until-caught-up']), 0)
-  assert.deepEqual(await states(), ALL_EXACT)
+  assert.deepEqual([await states(), await mirrored.get('x/_ix/definition')], [[UNREADY, UNREADY, UNREADY], lookalike])
+  await mirrored.build()
   await target.client.put(`t/${b.prefix}id/3`, '{"tenant":"b","qty":3}')
   assertExit(await run(['collection', 'rebuild', 't/events', '-e', target.url]), 0)
   assert.deepEqual(await states(), ALL_EXACT)
