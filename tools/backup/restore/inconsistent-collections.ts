@@ -8,13 +8,13 @@
  */
 import type { Key } from '../../../shard-map/index.ts'
 import { DEFINITION, type Index, RECORDS } from '../../../src/recipes/collection/index.ts'
-import { type Context, keyOf, type Session } from '../../cli/index.ts'
+import { type Context, displayKey, keyOf, type Session, UsageError } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
 import { putsOfRecords } from '../../transfer/bulk/ingest.ts'
 import { CollectionFinder } from '../../transfer/collections/finder.ts'
 import { compareIndexes, definitionsIn, indexesOf } from '../../transfer/collections/index-changes.ts'
 import { KnownTotals } from '../../transfer/collections/known-totals.ts'
-import { collectionOf, enclosingNames } from '../../transfer/collections/names.ts'
+import { collectionOf, enclosingNames, partitionAround } from '../../transfer/collections/names.ts'
 import type { IndexChange } from '../../transfer/collections/rebuild-warning.ts'
 import { scanPages } from '../../transfer/scan.ts'
 import { readRecordFile } from '../record-file.ts'
@@ -54,6 +54,7 @@ export async function inconsistentCollections(
   isPartial = plan.lost > 0,
 ): Promise<Findings> {
   const { selection, partitions, mode } = plan
+  rejectOtherPartition(selection)
   const enclosing = enclosingNames(selection.into)
   const isMerge = mode === 'overwrite' || mode === 'if-absent'
   const replaced = new Set(mode === 'replace' && session !== undefined ? await definedIn(session, selection) : [])
@@ -104,6 +105,15 @@ export async function inconsistentCollections(
     if (finder.masters.get(collectionOf(name)) !== undefined) toRebuild.add(collectionOf(name))
     else changes.push(...(await omittedDefinition(plan, name)))
   return { toRebuild: [...toRebuild], changes, isIntact }
+}
+
+/** A record names its partition, so one tenant would read the records of another, and could not change them. */
+function rejectOtherPartition({ prefix, into }: Selection): void {
+  const [from, to] = [partitionAround(prefix), partitionAround(into)]
+  if (from === undefined || to === undefined || from === to) return
+  throw new UsageError(
+    `--into ${displayKey(into)} is another partition than --prefix, and a record cannot change its partition; keep the end of the prefix, from /p/ on`,
+  )
 }
 
 /** The names of the possible collections whose definitions lie in the target. */

@@ -30,6 +30,13 @@ export function collectionOf(name: Key): Key {
   return splitPartitionName(name)?.collection ?? name
 }
 
+/** The name of the partition in which all keys with this prefix lie, if any. */
+export function partitionAround(prefix: Key): string | undefined {
+  return [...prefix.matchAll(/\/p\/[\da-f]{4}\/[^/]+/g)]
+    .map(({ 0: path, index }) => splitPartitionName(prefix.slice(0, index) + path)?.partition)
+    .findLast((name) => name !== undefined)
+}
+
 /** The collections of the partitions among the names. */
 export function mastersOf(names: readonly Key[]): Key[] {
   return [...new Set(names.flatMap((name) => splitPartitionName(name)?.collection ?? []))]

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { openStore } from '../../../../src/index.ts'
+import { Collection } from '../../../../src/recipes/index.ts'
 import { EXIT } from '../../../../tools/cli/index.ts'
 import { assertExit } from '../../../support/cli/transfer-target.ts'
 import { newDirectory } from '../../../support/storage/directories.ts'
@@ -86,6 +87,21 @@ test('totals under raw writes', async (t) => {
     assert.deepEqual(await warned('restore --prefix t/ --if-absent', deleting), ['t/events'])
     await build()
     assert.deepEqual(await states(), ALL_EXACT)
+  })
+
+  await t.test('a writer that declares nothing does not displace the definition that a restore withholds', async () => {
+    await wipe()
+    const writing = once(isVerification, () => new Collection(client.namespace('t/'), 'plain').put('9', { qty: 9 }))
+    assert.deepEqual(await warned('restore --prefix t/ --if-absent', writing), ['t/plain'])
+    assertExit(await cli('collection', 'rebuild', 't/plain'), 0)
+    assert.deepEqual(await plain.total('all'), { count: 3, sum: { qty: 12 } })
+  })
+
+  await t.test('a partition is not restored into another one', async () => {
+    await reset()
+    const ran = await attempt(`restore --prefix t/${a.prefix} --into t/${b.prefix} --replace`)
+    assert.deepEqual([ran.exitCode, await log.store.contents()], [EXIT.usage, backedUp])
+    assert.deepEqual(await warned(`restore --prefix t/${b.prefix} --into t/copy${b.prefix}`), [])
   })
 
   await t.test('an interrupted restore resumes, also after a total was built during a batch', async () => {
