@@ -58,7 +58,7 @@ export { assertFlowLimits, FLOW, isBulk, type TrafficClass, trafficClassOf } fro
 export { fnv1a } from './fnv.ts'
 export { Histogram, quantileOf, SECONDS_BOUNDS } from './histogram.ts'
 export { INCREMENT_FAILURES, type Increment, type IncrementFailure, incremented, integerBytes } from './increment.ts'
-export { JsonScanner, jsonMember, jsonMembers, parseExactJson, parseJson } from './json-source.ts'
+export { JsonScanner, jsonElements, jsonMember, jsonMembers, parseExactJson, parseJson } from './json-source.ts'
 export { hashOfKey, KeyMap } from './key-map.ts'
 export {
   hull,

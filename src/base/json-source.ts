@@ -34,6 +34,7 @@ export interface JsonMember {
 }
 
 const MEMBER_NAME = /\s*[{,]\s*("[^"\\]*(?:\\.[^"\\]*)*")\s*:\s*/y
+const BEFORE_ELEMENT = /\s*[[,]\s*(?![\s\]])/y
 const BARE_VALUE = /[^\s,\]}]*/y
 
 /** Yields the members of an object. It ends early if the text is malformed, so the caller must also parse it. */
@@ -43,11 +44,25 @@ export function* jsonMembers(object: string): Generator<JsonMember> {
     const name = quoted && parseJson(quoted)
     if (head === undefined || typeof name !== 'string') return
     const start: number = at + head.length
-    at = /["[{]/.test(object.charAt(start))
-      ? new JsonScanner().endIn(object, start)
-      : start + (matchAt(BARE_VALUE, object, start)?.[0].length ?? 0)
+    at = endOfValue(object, start)
     if (at !== undefined) yield { name, text: object.slice(start, at), start }
   }
+}
+
+/** As `jsonMembers`, for the elements of an array. */
+export function* jsonElements(array: string): Generator<Omit<JsonMember, 'name'>> {
+  for (let at: number | undefined = 0; at !== undefined;) {
+    const head: string | undefined = matchAt(BEFORE_ELEMENT, array, at)?.[0]
+    if (head === undefined) return
+    const start: number = at + head.length
+    at = endOfValue(array, start)
+    if (at !== undefined) yield { text: array.slice(start, at), start }
+  }
+}
+
+function endOfValue(text: string, start: number): number | undefined {
+  if (/["[{]/.test(text.charAt(start))) return new JsonScanner().endIn(text, start)
+  return start + (matchAt(BARE_VALUE, text, start)?.[0].length ?? 0)
 }
 
 /** Of several members with this name, returns the last, as `JSON.parse` does. */

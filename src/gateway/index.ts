@@ -8,7 +8,7 @@ export { decodeJsonText, documentTypeOf, Fields, jsonTextOf } from './encoding/d
 export { jsonKey } from './encoding/json-bytes.ts'
 export { percentEncode } from './encoding/percent.ts'
 export { inChunks, listPieces, STREAMED_FROM_BYTES } from './encoding/pieces.ts'
-export { boundField } from './encoding/values.ts'
+export { boundField, keyField, valueBytes } from './encoding/values.ts'
 export { invalidArgument, rejection } from './failures.ts'
 export { type Gateway, openGateway } from './gateway.ts'
 export { recoverCommand, stopAndRecover } from './health/recovery-advice.ts'

@@ -1,11 +1,13 @@
-/** The gateway's own client, which runs collection code on behalf of requests. */
+/** The gateway's own client, which runs the code of collections and queues on behalf of requests. */
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { abortSignalOf, type CollectionName, LIMITS, present } from '../../base/index.ts'
+import type { Key } from '../../../shard-map/index.ts'
+import { abortSignalOf, bytesToLatin1, type CollectionName, LIMITS, latin1ToBytes, present } from '../../base/index.ts'
 import { type Client, type RequestOptions, RouterClient } from '../../client/index.ts'
 import type { Exchange } from '../../gateway/index.ts'
 import type { KvOperation } from '../../machine/index.ts'
 import { clusterReplaced, errorValue, FlotillaError } from '../../protocol/index.ts'
 import { DEFINITION, possibleOwners, splitPartitionName, TextCollection } from '../../recipes/collection/index.ts'
+import { Queue } from '../../recipes/queue/index.ts'
 import type { CallOptions, Router, TxnRequest } from '../../router/index.ts'
 
 /** A cached collection saves a read of its definition. */
@@ -16,14 +18,22 @@ const CACHED_BYTES_MAX = 64 * 1024
 /** A `list` holds all that it reads until it responds. The others need only their latest read. */
 export type Access = 'read' | 'list' | 'write'
 
-export type Work<Result> = (collection: TextCollection, options: RequestOptions) => Promise<Result>
+/** What a request works with. The caller must have checked that the request's token covers each name and key. */
+export interface Database {
+  readonly client: Client
+  readonly options: RequestOptions
+  collection(name: CollectionName): TextCollection
+  /** Takes the name with its namespace. */
+  queue(name: Key): Queue
+}
 
 interface Caller {
   readonly exchange: Exchange
   readonly access: Access
   /** Revisions have a meaning only in this cluster. Empty if it was not yet known. */
   readonly cluster: string
-  readonly cacheKey: string
+  /** The collections that it uses. */
+  readonly cacheKeys: Set<string>
   /** The part of the request's memory that its body needs. */
   readonly bodyBytes: number
 }
@@ -31,29 +41,33 @@ interface Caller {
 export class CollectionClient {
   /** Requests share the collections, so a router call finds its request through the asynchronous context. */
   readonly #callers = new AsyncLocalStorage<Caller>()
-  /** The least recently used is first. */
-  readonly #cached = new Map<string, TextCollection>()
+  readonly #collections = new Map<string, TextCollection>()
+  /** A queue keeps the pushes of one millisecond in order. */
+  readonly #queues = new Map<string, Queue>()
   #client: Client | undefined
 
-  /** The caller must have checked that the request's token covers the collection. */
-  run<Result>(exchange: Exchange, target: CollectionName, access: Access, work: Work<Result>): Promise<Result> {
+  run<Result>(exchange: Exchange, access: Access, work: (db: Database) => Promise<Result>): Promise<Result> {
+    const client = this.#client ?? this.#connect(exchange)
+    this.#client = client
     const cluster = exchange.services.clusterIdentity()
-    const cacheKey = JSON.stringify([cluster, Buffer.from(target.namespace).toString('latin1'), target.name])
-    const collection = this.#cached.get(cacheKey) ?? this.#open(exchange, target)
-    this.#cached.delete(cacheKey)
-    this.#cached.set(cacheKey, collection)
-    if (this.#cached.size > CACHED_MAX) this.#cached.delete(present(this.#cached.keys().next().value, 'a cached key'))
-    const caller = { exchange, access, cluster, cacheKey, bodyBytes: exchange.memory.bytes }
+    const caller = { exchange, access, cluster, cacheKeys: new Set<string>(), bodyBytes: exchange.memory.bytes }
+    const within = (namespace: Uint8Array): Client => (namespace.length === 0 ? client : client.namespace(namespace))
     // The client rejects a timeout of 0. Each of its calls is limited to the exchange's remaining time.
     const timeout = Math.max(1, Math.min(exchange.remainingMs, LIMITS.requestTimeoutMsMax))
-    return this.#callers.run(caller, work, collection, { timeout, signal: abortSignalOf(exchange.signal) })
+    return this.#callers.run(caller, work, {
+      client,
+      options: { timeout, signal: abortSignalOf(exchange.signal) },
+      collection: ({ namespace, name }) => {
+        const key = JSON.stringify([cluster, bytesToLatin1(namespace), name])
+        caller.cacheKeys.add(key)
+        return cached(this.#collections, key, () => new TextCollection(within(namespace), name))
+      },
+      queue: (name) => cached(this.#queues, name, () => new Queue(within(latin1ToBytes(name)), '')),
+    })
   }
 
-  #open(
-    { services: { router, clock, random, storeId } }: Exchange,
-    { namespace, name }: CollectionName,
-  ): TextCollection {
-    this.#client ??= new RouterClient(
+  #connect({ services: { router, clock, random, storeId } }: Exchange): Client {
+    return new RouterClient(
       new Proxy(router, {
         get:
           (_, method) =>
@@ -65,12 +79,11 @@ export class CollectionClient {
       undefined,
       { clock, awaited: clock, random, name: storeId },
     )
-    return new TextCollection(namespace.length === 0 ? this.#client : this.#client.namespace(namespace), name)
   }
 
   /** Makes a router call for the current request. Its last argument holds the options. */
   async #forward(method: keyof Router, call: readonly unknown[]): Promise<unknown> {
-    const { exchange, access, cluster, cacheKey, bodyBytes } = present(
+    const { exchange, access, cluster, cacheKeys, bodyBytes } = present(
       this.#callers.getStore(),
       'the request of a call',
     )
@@ -93,9 +106,19 @@ export class CollectionClient {
     const send = services.router[method] as (...call: unknown[]) => Promise<unknown>
     // The router starts timers and loops that outlive the request, and must not keep it alive.
     const result = await this.#callers.exit(() => send.call(services.router, ...call.slice(0, -1), options))
-    if (memory.isClosed || memory.bytes - bodyBytes > CACHED_BYTES_MAX) this.#cached.delete(cacheKey)
+    if (memory.isClosed || memory.bytes - bodyBytes > CACHED_BYTES_MAX)
+      for (const key of cacheKeys) this.#collections.delete(key)
     return result
   }
+}
+
+/** The least recently used entry is first. */
+function cached<Value>(cache: Map<string, Value>, key: string, open: () => Value): Value {
+  const value = cache.get(key) ?? open()
+  cache.delete(key)
+  cache.set(key, value)
+  if (cache.size > CACHED_MAX) cache.delete(present(cache.keys().next().value, 'a cached key'))
+  return value
 }
 
 /** Whether another collection, whose definition the token can read, would take this one's keys for its own. */
@@ -109,7 +132,7 @@ export async function isNested(exchange: Exchange, fullName: string): Promise<bo
   return found.some((each) => each !== undefined)
 }
 
-/** Whether the name is a partition's. A write would give an absent one a definition that its collection rejects. */
+/** Whether the name is the path of a partition, which would be taken for a collection of its own. */
 export async function isPartition(exchange: Exchange, fullName: string): Promise<boolean> {
   const collection = splitPartitionName(fullName)?.collection
   if (collection === undefined) return false
@@ -124,7 +147,8 @@ function isRead(method: keyof Router, request: unknown): boolean {
   const areGets = (operations: readonly KvOperation[]): boolean => operations.every(({ kind }) => kind === 'get')
   if (method === 'batch') return areGets(request as KvOperation[])
   if (method === 'txn') return areGets((request as TxnRequest).whenTrue) && areGets((request as TxnRequest).whenFalse)
-  return ['get', 'getMany', 'scan', 'lookUp', 'count'].includes(method)
+  if (method === 'coordinate') return request === 'queues/time'
+  return ['get', 'getMany', 'scan', 'lookUp', 'count', 'snapshot'].includes(method)
 }
 
 function pageTooLarge(): FlotillaError {

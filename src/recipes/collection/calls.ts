@@ -85,13 +85,8 @@ export class Calls<Value, Input> {
       }
   }
 
-  async count(source: Source, query: Query): Promise<number> {
-    let sum = 0
-    await inLanes(partsIn(this.catalog, source), async (part) => {
-      const records = await count(this.#readerOf(part, source), query)
-      sum += records
-    })
-    return sum
+  count(source: Source, query: Query): Promise<number> {
+    return countAll(this.catalog, source, query, (part) => this.#readerOf(part, source))
   }
 
   async *partitions(source: Source): AsyncIterable<string> {
@@ -143,44 +138,14 @@ export class Calls<Value, Input> {
 
   #inTransaction(source: TxSource): object {
     const { catalog } = this
-    const { hooks, state } = source
-    const inTurn: InTurn = async (call) => {
-      const previous = state.turn
-      let release = (): void => {}
-      const turn = new Promise<void>((resolve) => {
-        release = resolve
-      })
-      // The commit waits for a call that was not awaited.
-      hooks.defer(turn)
-      state.turn = turn
-      await previous
-      return await Promise.try(call).finally(release)
-    }
-    const verified = async <T>(part: Catalog, call: () => Promise<T>): Promise<T> => {
-      if (part.partitionBy !== undefined) await part.verify(hooks.requestOptions())
-      return await call()
-    }
     const runWith =
       (options: object): Run =>
       (write) => {
         rejectUnknownFields(options, `${write.kind} in a transaction`, write.kind === 'del' ? [] : ['ttl'])
-        const announce = <Part extends Catalog>(part: Part): Part => {
-          enqueue(part, source, write)
-          return part
-        }
-        const routed: Promise<Copy> | undefined =
-          catalog instanceof Master ? catalog.partitionOf(write).then(announce) : undefined
-        // It is awaited only in its turn.
-        routed?.catch(() => {})
-        const written = inTurn(async () => {
-          const part = routed ? await routed : catalog
-          return await verified(part, () => writeIn(part, source, write))
-        })
-        if (routed === undefined) announce(catalog)
-        return written
+        return writeInTurn(catalog, source, write)
       }
     return {
-      ...this.#reading(source.tx, (call) => inTurn(() => verified(catalog, call))),
+      ...this.#reading(source.tx, (call) => inTurnOf(source, () => verified(catalog, source, call))),
       create: (id: string, value: Input, options = {}) => this.put(runWith(options), 'create', id, value, options),
       put: (id: string, value: Input, options = {}) => this.put(runWith(options), 'put', id, value, options),
       update: (id: string, change: (old: Value) => Input, options = {}) =>
@@ -219,4 +184,55 @@ export class Calls<Value, Input> {
       partitions: () => stepwise(() => this.partitions(source)),
     }
   }
+}
+
+/** Counts the matching records of a collection, or of all its partitions. */
+export async function countAll(
+  catalog: Catalog,
+  source: Source,
+  query: Query,
+  readerOf: (part: Catalog) => Reader<unknown>,
+): Promise<number> {
+  let sum = 0
+  await inLanes(partsIn(catalog, source), async (part) => {
+    const records = await count(readerOf(part), query)
+    sum += records
+  })
+  return sum
+}
+
+/** Buffers a write after the earlier calls of its transaction. Writes that are waiting share their reads. */
+export function writeInTurn(catalog: Catalog, source: TxSource, write: Write): Promise<Written> {
+  const announce = <Part extends Catalog>(part: Part): Part => {
+    enqueue(part, source, write)
+    return part
+  }
+  const routed: Promise<Copy> | undefined =
+    catalog instanceof Master ? catalog.partitionOf(write).then(announce) : undefined
+  // It is awaited only in its turn.
+  routed?.catch(() => {})
+  const written = inTurnOf(source, async () => {
+    const part = routed ? await routed : catalog
+    return await verified(part, source, () => writeIn(part, source, write))
+  })
+  if (routed === undefined) announce(catalog)
+  return written
+}
+
+async function inTurnOf<T>({ hooks, state }: TxSource, call: () => Promise<T>): Promise<T> {
+  const previous = state.turn
+  let release = (): void => {}
+  const turn = new Promise<void>((resolve) => {
+    release = resolve
+  })
+  // The commit waits for a call that was not awaited.
+  hooks.defer(turn)
+  state.turn = turn
+  await previous
+  return await Promise.try(call).finally(release)
+}
+
+async function verified<T>(part: Catalog, { hooks }: TxSource, call: () => Promise<T>): Promise<T> {
+  if (part.partitionBy !== undefined) await part.verify(hooks.requestOptions())
+  return await call()
 }

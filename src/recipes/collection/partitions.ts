@@ -83,9 +83,9 @@ export class Master extends Catalog {
   }
 
   /** Yields the partitions that have any key, in key order. It skips over large ones, and reads many small ones at once. */
-  async *list(read: (range: KeyRange) => Promise<Uint8Array[]>, keysMax: number): AsyncIterable<Copy> {
+  async *list(read: (range: KeyRange) => Promise<Uint8Array[]>, keysMax: number, after?: string): AsyncIterable<Copy> {
     const { name, partitions: prefix } = this.layout
-    let start: Bytes = prefix
+    let start: Bytes = after === undefined ? prefix : `${partitionPath(name, after)}0`
     for (let limit = Math.min(keysMax, LIST_KEYS_MIN); ;) {
       const keys = await read({ prefix, start, limit })
       const names = keys.map((key) => partitionOfKey(name, key))
@@ -98,10 +98,15 @@ export class Master extends Catalog {
   }
 
   /** Transactions and snapshots cannot read keys without their values, so they read one key of each partition. */
-  listIn(source: Source): AsyncIterable<Copy> {
+  listIn(source: Source, after?: string): AsyncIterable<Copy> {
     const { options } = source
-    if (options === undefined) return this.list((range) => Array.fromAsync(source.scan(range), ({ key }) => key), 1)
-    return this.list((range) => Array.fromAsync(this.client.keys({ ...options, ...range })), LIMITS.scanPageItemsMax)
+    if (options === undefined)
+      return this.list((range) => Array.fromAsync(source.scan(range), ({ key }) => key), 1, after)
+    return this.list(
+      (range) => Array.fromAsync(this.client.keys({ ...options, ...range })),
+      LIMITS.scanPageItemsMax,
+      after,
+    )
   }
 
   /** As `list`, but through short outages. */

@@ -1,14 +1,22 @@
 /** The worker's handle on a delivery. */
-import { sleep } from '../../base/index.ts'
+import { bytesToLatin1, fnv1a, latin1ToBytes, present, sleep } from '../../base/index.ts'
 import {
   invalidArgument,
   type Lock,
   leaseOf,
   type OwnedBytes,
   rejectUnknownFields,
+  type Tx,
   txScopeOf,
 } from '../../client/index.ts'
-import { type Arguments, isTransient, type JobDetails } from '../../protocol/coordination/index.ts'
+import {
+  type Arguments,
+  decodeLock,
+  decodeReceipt,
+  isTransient,
+  type JobDetails,
+  QueueLayout,
+} from '../../protocol/coordination/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
 import { rejectArguments, world } from '../coordination.ts'
 import { errorText } from './failure.ts'
@@ -125,7 +133,7 @@ export function itemOf(delivery: Delivery, link: QueueLink, keys: Layout): Taken
       const { tx, hooks } = txScopeOf(transaction) ?? {}
       if (tx === undefined || hooks === undefined)
         throw invalidArgument('the argument of doneIn must be the transaction of a call to transact')
-      for (const key of keysOf(keys, delivery)) tx.del(link.within(tx, key))
+      for (const key of keysOf(keys, number, id)) tx.del(link.within(tx, key))
       const isCurrent = hooks.requireLease(leaseOf(lock), { key: link.absolute(keys.items + number), revision })
       hooks.defer(isCurrent)
       hooks.afterCommit.push(finished)
@@ -138,6 +146,26 @@ export function itemOf(delivery: Delivery, link: QueueLink, keys: Layout): Taken
   }
   attachDefaults(item, { kept: delivery.details.defaults, keep })
   return { item, lock, isFinished: () => isFinished, refund: () => giveBack(THROTTLED) }
+}
+
+/**
+ * As `doneIn`, for a caller that has only the receipt. `tx` is without a namespace. Rejects with the `reason` `lease-lost` if the
+ * receipt is stale.
+ */
+export async function doneByReceipt(tx: Tx, queue: Uint8Array, receipt: string): Promise<void> {
+  const decoded = decodeReceipt(receipt)
+  if (decoded === undefined) throw staleDelivery('completed')
+  const { number, revision, token, hash } = decoded
+  const keys = new QueueLayout(bytesToLatin1(queue))
+  const [item, taken] = [latin1ToBytes(keys.items + number), latin1ToBytes(keys.taken + number)]
+  const [lock, state] = await tx.getMany([taken, latin1ToBytes(keys.attempts + number)])
+  const holder = lock && decodeLock(lock)?.id
+  if (holder === undefined || fnv1a(holder) >>> 0 !== hash) throw staleDelivery('completed')
+  await present(txScopeOf(tx)?.hooks, 'a transaction').requireLease(
+    { key: taken, revision: token },
+    { key: item, revision },
+  )
+  for (const key of keysOf(keys, number, keys.stateOf(keys.items + number, state).id)) tx.del(latin1ToBytes(key))
 }
 
 /** The public details of a job. Those that it lacks are absent. */
@@ -173,7 +201,7 @@ function errorField(error: unknown): Return {
 }
 
 /** The keys to delete when the job is done. */
-function keysOf(keys: Layout, { number, id }: Delivery): string[] {
+function keysOf(keys: QueueLayout, number: string, id: string | undefined): string[] {
   const index = keys.indexKey(keys.items + number, id)
   return [keys.items + number, keys.attempts + number, keys.taken + number, ...(index === undefined ? [] : [index])]
 }

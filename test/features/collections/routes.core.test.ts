@@ -1,37 +1,23 @@
 /** The routes under `/collections/`, on a running store. */
 import assert from 'node:assert/strict'
-import { hash } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
 import { encode } from '@msgpack/msgpack'
 import { LIMITS } from '../../../src/base/index.ts'
-import { connect } from '../../../src/index.ts'
 import { Collection } from '../../../src/recipes/index.ts'
-import { startStore } from '../../support/cluster/running-store.ts'
 import { startHarness } from '../../support/gateway/harness.ts'
+import { startGateway, type Token } from './fixture.ts'
 
 const NAME = 'shop/users'
 const INDEXES = { city: { fields: ['city', 'age'] }, email: { fields: ['email'], unique: true } } as const
 const user = (i: number) => ({ city: 'Oslo', age: i, email: `${i}@example.org` })
 const idsOf = ({ items }: { items: { id: string }[] }) => items.map(({ id }) => id)
 
-async function start(t: TestContext, ...tokens: { name: string; role: string; prefixes?: string[]; rate?: number }[]) {
-  const all = [{ name: 'root', role: 'admin' }, ...tokens]
-  const configured = all.map((token) => ({ ...token, hash: `sha256:${hash('sha256', token.name)}` }))
-  const { base } = await startStore(t, { 'gateway.tokens': JSON.stringify(configured) })
-  const db = await connect(base, { token: 'root' })
-  t.after(() => db.close())
+async function start(t: TestContext, ...tokens: Token[]) {
+  const { db, send, post } = await startGateway(t, ...tokens)
   const users = new Collection(db.namespace('shop/'), 'users', { indexes: INDEXES })
   await users.build()
-  const send = async (path: string, body: string | Uint8Array<ArrayBuffer>, headers = {}) => {
-    const init = { method: 'POST', body, headers: { authorization: 'Bearer root', ...headers } }
-    const response = await fetch(base + path, init)
-    const text = await response.text()
-    return { status: response.status, text, json: JSON.parse(text) }
-  }
-  const call = (action: string, fields: object, token = 'root') =>
-    send(`/collections/${action}`, JSON.stringify({ collection: NAME, ...fields }), {
-      authorization: `Bearer ${token}`,
-    })
+  const call = (action: string, fields: object, token?: string) =>
+    post(`/collections/${action}`, { collection: NAME, ...fields }, token)
   /** `members` is JSON text. */
   const callText = (action: string, members: string, collection = NAME) =>
     send(`/collections/${action}`, `{"collection":"${collection}",${members}}`)

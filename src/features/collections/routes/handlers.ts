@@ -1,5 +1,6 @@
 /** Runs a collection request, and splices the text of its records into the response. */
 import { LIMITS } from '../../../base/index.ts'
+import type { RequestOptions } from '../../../client/index.ts'
 import {
   type Exchange,
   inChunks,
@@ -9,8 +10,9 @@ import {
   STREAMED_FROM_BYTES,
   sendChunks,
 } from '../../../gateway/index.ts'
-import type { Access, CollectionClient, Work } from '../client.ts'
-import { type Arguments, readRequest } from './request.ts'
+import type { TextCollection } from '../../../recipes/collection/index.ts'
+import type { Access, CollectionClient } from '../client.ts'
+import { type Arguments, chargeOperations, readRequest } from './request.ts'
 import type { Action } from './schemas.ts'
 
 export const ACCESS: Readonly<Record<Action, Access>> = {
@@ -21,9 +23,13 @@ export const ACCESS: Readonly<Record<Action, Access>> = {
   find: 'read',
   list: 'list',
   count: 'read',
+  'create-many': 'write',
+  groups: 'read',
+  total: 'read',
+  partitions: 'read',
 }
 
-type Run = <Result>(work: Work<Result>) => Promise<Result>
+type Run = <Result>(work: (collection: TextCollection, options: RequestOptions) => Promise<Result>) => Promise<Result>
 
 const HANDLERS: { [Name in Action]: (exchange: Exchange, run: Run, values: Arguments<Name>) => Promise<void> } = {
   async get(exchange, run, { id, ...own }) {
@@ -72,6 +78,30 @@ const HANDLERS: { [Name in Action]: (exchange: Exchange, run: Run, values: Argum
     chargeOperations(exchange, Math.ceil(count / LIMITS.scanPageItemsMax))
     exchange.sendJson(200, { count })
   },
+
+  async 'create-many'(exchange, run, { records, ...own }) {
+    chargeOperations(exchange, records.length)
+    const pairs = records.map(({ id, value }) => [id, value as string] as const)
+    exchange.sendJson(200, await run((collection, options) => collection.createMany(pairs, { ...own, ...options })))
+  },
+
+  async groups(exchange, run, { total, ...query }) {
+    const { items, cursor = null } = await run((collection, options) =>
+      collection.groups(total, { ...query, ...options }),
+    )
+    chargeOperations(exchange, items.length)
+    exchange.sendJson(200, { items, cursor })
+  },
+
+  async total(exchange, run, { total, ...query }) {
+    exchange.sendJson(200, await run((collection, options) => collection.total(total, { ...query, ...options })))
+  },
+
+  async partitions(exchange, run, query) {
+    const { items, cursor = null } = await run((collection, options) => collection.partitions({ ...query, ...options }))
+    chargeOperations(exchange, items.length)
+    exchange.sendJson(200, { items, cursor })
+  },
 }
 
 export async function handle<Name extends Action>(
@@ -80,16 +110,10 @@ export async function handle<Name extends Action>(
   exchange: Exchange,
 ): Promise<void> {
   const { target, values } = await readRequest(exchange, action)
-  await HANDLERS[action](exchange, (work) => client.run(exchange, target, ACCESS[action], work), values)
+  const run: Run = (work) => client.run(exchange, ACCESS[action], (db) => work(db.collection(target), db.options))
+  await HANDLERS[action](exchange, run, values)
 }
 
 function recordJson<Item extends { readonly id: string; readonly value: string }>({ value, ...rest }: Item): string {
   return `${JSON.stringify(rest).slice(0, -1)},"value":${value}}`
-}
-
-/** Admission has counted one operation. The others are known only afterwards, and delay the token's later requests. */
-function chargeOperations({ grant }: Exchange, count: number): void {
-  if (grant === undefined || count <= 1) return
-  grant.limit?.charge(count - 1)
-  grant.usage.operations += count - 1
 }
