@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { JsonScanner, jsonMember, jsonMembers, parseExactJson } from '../../src/base/index.ts'
+import { JsonScanner, jsonElements, jsonMember, jsonMembers, parseExactJson } from '../../src/base/index.ts'
 
 const VALUES = [
   '19.90',
@@ -24,6 +24,19 @@ test('members keep their text, whatever surrounds them', () => {
     )
     for (const { text, start } of found) assert(object.startsWith(text, start))
     for (let end = 0; end < object.length; end++) assert.doesNotThrow(() => [...jsonMembers(object.slice(0, end))])
+  }
+})
+
+test('so do elements', () => {
+  for (const gap of ['', ' \r\n\t']) {
+    const array = ['', '[', VALUES.join(`${gap},${gap}`), ']', ''].join(gap)
+    const found = [...jsonElements(array)]
+    assert.deepEqual(
+      found.map(({ text }) => text),
+      VALUES,
+    )
+    for (const { text, start } of found) assert(array.startsWith(text, start))
+    assert.deepEqual([...jsonElements(`[${gap}]`)], [])
   }
 })
 

@@ -136,7 +136,7 @@ describe('Python examples', {
 
   it('print the documented output', async () => {
     const scripts = codeBlocks(textOf('docs/guides/python.md'), 'python')
-    assert.equal(scripts.length, 4)
+    assert.equal(scripts.length, 5)
     await addIndexes(withAddresses('http://127.0.0.1:8080'))
     const options = { timeout: 60_000, env: { ...process.env, no_proxy: '127.0.0.1' } }
     for (const script of scripts) {

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { keyFromPathText } from '../../shard-map/index.ts'
 import { decodeTextFile, parseTraceParent } from '../../src/base/index.ts'
-import { jsonMembers, parseExactJson, parseJson } from '../../src/base/json-source.ts'
+import { jsonElements, jsonMembers, parseExactJson, parseJson } from '../../src/base/json-source.ts'
 import { parseListen } from '../../src/config/address.ts'
 import type { StartedWith } from '../../src/config/effective.ts'
 import { readFileLayer } from '../../src/config/file-layer.ts'
@@ -267,7 +267,9 @@ export const TEXT_DECODERS: readonly Decoder[] = [
     decode: (bytes) => {
       const text = textOf(bytes)
       const members = [...jsonMembers(text)]
+      const elements = [...jsonElements(text)].map((element) => parseJson(element.text))
       const parsed = parseJson(text)
+      if (Array.isArray(parsed)) assert.deepEqual(elements, parsed)
       if (parsed === undefined || !text.trimStart().startsWith('{')) return false
       assert.deepEqual(Object.fromEntries(members.map((member) => [member.name, parseJson(member.text)])), parsed)
       return parseExactJson(text) !== undefined

@@ -126,6 +126,14 @@ function collectionPairs(): Record<string, Pair> {
     findRecord: both('find', { index: 'n', where: { n: 1 } }),
     listRecords: both('list', { limit: 1 }),
     countRecords: both('count', {}),
+    createRecords: both('create-many', { collection: 'events', records: [{ id: '2', value: { tenant: 'a' } }] }),
+    listGroups: both('groups', { collection: 'events', partition: 'a', total: 'all' }),
+    getTotal: both('total', { collection: 'events', total: 'all' }),
+    listPartitions: both('partitions', { collection: 'events' }),
+    transact: pair('/transact', { body: { ops: [{ op: 'increment', key: 'sent' }] } }, '/transact', {
+      body: { ops: [{ op: 'get' }] },
+      ...INVALID,
+    }),
   }
 }
 
@@ -146,6 +154,7 @@ export async function attemptsOf(cluster: ProcessCluster): Promise<Readonly<Reco
   assert.ok(follower !== undefined && without !== undefined)
   await using db = await connect(`http://${cluster.address('s1')}`)
   await new Collection(db, 'records', { indexes: { n: { fields: ['n'], unique: true } } }).put('stored', { n: 1 })
+  await new Collection(db, 'events', { partitionBy: 'tenant', totals: { all: { by: [] } } }).put('1', { tenant: 'a' })
   const opened = await cluster.http('s1', { method: 'POST', path: '/snapshots', body: '{}' })
   const snapshot = JSON.parse(opened.body.toString('utf8')) as { id: string }
   const readable = await cluster.http('s1', { method: 'POST', path: '/snapshots', body: '{}' })
