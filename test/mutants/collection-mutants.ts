@@ -286,7 +286,7 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
     id: 'collection: run calls on a transaction at once',
     area: 'collections',
     file: 'src/recipes/collection/calls.ts',
-    before: '      await previous\n',
+    before: '  await previous\n',
     after: '',
     breaks: 'calls on one transaction run in turn',
   },

@@ -37,6 +37,7 @@ import { PLACEMENT_MUTANTS } from './placement-mutants.ts'
 import { PROGRESS_MUTANTS } from './progress-mutants.ts'
 import { REBUILD_MUTANTS } from './rebuild-mutants.ts'
 import { RESTORED_TOTAL_MUTANTS } from './restored-total-mutants.ts'
+import { ROUTE_MUTANTS } from './route-mutants.ts'
 import { SERVICE_MUTANTS } from './service-mutants.ts'
 import { SETTINGS_MUTANTS } from './settings-mutants.ts'
 import { SNAPSHOT_MUTANTS } from './snapshot-mutants.ts'
@@ -80,6 +81,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...PARTITION_MUTANTS,
   ...TOTAL_MUTANTS,
   ...RESTORED_TOTAL_MUTANTS,
+  ...ROUTE_MUTANTS,
   ...CLIENT_MUTANTS,
   ...PAUSE_MUTANTS,
   ...EXTENDED_MUTANTS,

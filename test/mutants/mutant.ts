@@ -48,6 +48,8 @@ export type Area =
   | 'collections'
   | 'partitions'
   | 'totals'
+  | 'partition routes'
+  | 'transact route'
   | 'client'
   | 'executor'
   | 'machine modules'
@@ -70,6 +72,7 @@ export type Area =
   | 'certificates'
   | 'undo'
   | 'restored totals'
+  | 'mirrored totals'
   | 'restored TTLs'
   | 'resume'
   | 'transfer'
@@ -327,6 +330,9 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   ],
   partitions: ['test/recipes/collection/partitions.test.ts'],
   totals: ['test/recipes/collection/totals.test.ts'],
+  'partition routes': ['test/features/collections/partitions.core.test.ts'],
+  'transact route': ['test/features/collections/transact.core.test.ts'],
+  'mirrored totals': ['test/tools/backup/restore/totals.slow.test.ts'],
   locks: ['test/recipes/locks.test.ts', 'test/recipes/recipes.slow.test.ts'],
   'formats and time': [
     'test/placement/format-upgrade.test.ts',

@@ -146,4 +146,20 @@ export const RESTORED_TOTAL_MUTANTS: readonly Mutant[] = [
     after: 'return false',
     breaks: 'a partition has only a copy of its master',
   },
+  {
+    id: 'restored totals: keep the definition of a writer that declares nothing',
+    area: 'restored totals',
+    file: 'tools/transfer/collections/totals-guard.ts',
+    before: 'writeBatch(session, forced, false)',
+    after: 'writeBatch(session, forced, true)',
+    breaks: 'a restored collection has its indexes and totals',
+  },
+  {
+    id: 'restored totals: mirror a ready total',
+    area: 'mirrored totals',
+    file: 'tools/transfer/sources/flotilla.ts',
+    before: 'withUnreadyTotals(entry.value, generation)',
+    after: 'entry.value',
+    breaks: 'a total that answers is exact',
+  },
 ]

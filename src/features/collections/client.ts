@@ -1,6 +1,5 @@
 /** The gateway's own client, which runs the code of collections and queues on behalf of requests. */
 import { AsyncLocalStorage } from 'node:async_hooks'
-import type { Key } from '../../../shard-map/index.ts'
 import { abortSignalOf, bytesToLatin1, type CollectionName, LIMITS, latin1ToBytes, present } from '../../base/index.ts'
 import { type Client, type RequestOptions, RouterClient } from '../../client/index.ts'
 import type { Exchange } from '../../gateway/index.ts'
@@ -9,6 +8,17 @@ import { clusterReplaced, errorValue, FlotillaError } from '../../protocol/index
 import { DEFINITION, possibleOwners, splitPartitionName, TextCollection } from '../../recipes/collection/index.ts'
 import { Queue } from '../../recipes/queue/index.ts'
 import type { CallOptions, Router, TxnRequest } from '../../router/index.ts'
+
+/** The routes reach the client and the recipes only through this file. */
+export type { IncrementOptions, RequestOptions, Tx } from '../../client/index.ts'
+export {
+  PARTITION_VALUES,
+  partitionPath,
+  type TextCollection,
+  type TextWrite,
+  toPartitionName,
+} from '../../recipes/collection/index.ts'
+export { doneByReceipt } from '../../recipes/queue/index.ts'
 
 /** A cached collection saves a read of its definition. */
 const CACHED_MAX = 500
@@ -23,8 +33,8 @@ export interface Database {
   readonly client: Client
   readonly options: RequestOptions
   collection(name: CollectionName): TextCollection
-  /** Takes the name with its namespace. */
-  queue(name: Key): Queue
+  /** The name includes any namespace, and has one character per byte. */
+  queue(name: string): Queue
 }
 
 interface Caller {

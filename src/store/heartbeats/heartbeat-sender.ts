@@ -2,18 +2,19 @@ import {
   isRegistered,
   PLACEMENT_SHARD,
   PLAN_SETTINGS_DEFAULT,
+  type PlanSettings,
   type ShardMap,
   type StoreId,
   type StoreInfo,
   storeById,
 } from '../../../shard-map/index.ts'
-import { alignedDelayMs, type Logger, type Timer } from '../../base/index.ts'
+import { alignedDelayMs, type Logger, type Policy, type Timer } from '../../base/index.ts'
+import type { ClusterConfig } from '../../machine/index.ts'
 import { callStore, type Reply, type Request, type ShardStats, type StoreHeartbeat } from '../../protocol/index.ts'
 import type { DiskMonitor } from '../disk/disk-monitor.ts'
 import type { Readiness } from '../health/readiness.ts'
 import type { IdFence } from '../lifecycle/id-fence.ts'
 import type { Replica } from '../replica/replica.ts'
-import type { PlacementHandler } from '../requests/request-context.ts'
 import type { StoreService } from '../service.ts'
 import type { StoreContext } from '../store-context.ts'
 import { isFullScanRound } from '../turn/recently-active.ts'
@@ -32,10 +33,18 @@ const INTERVAL_MS = 1_000
 const EAGER_INTERVAL_MS = 100
 const REQUEST_TIMEOUT_MS = 2_000
 
+/** What this store's own placement service contributes to its heartbeats. */
+export interface LocalPlacement {
+  /** The placement settings of this store's configuration. */
+  readonly startupSettings?: Policy
+  /** The settings with which this store would plan as the placement driver. */
+  planSettings?(config: ClusterConfig): PlanSettings
+}
+
 interface Host extends StoreContext {
   readonly disk: Pick<DiskMonitor, 'figures' | 'state' | 'isLogDisk'>
   readonly settings: SettingsCache
-  readonly placement: Pick<PlacementHandler, 'startupSettings' | 'planSettings'> | undefined
+  readonly placement: LocalPlacement | undefined
   readonly formats: Formats
   readonly time: ClusterClock
   readonly fence: Pick<IdFence, 'requestIfNeeded'>

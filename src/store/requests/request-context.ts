@@ -1,13 +1,11 @@
 /** The store components that request handlers need in addition to `StoreContext`. */
-import type { PlanSettings } from '../../../shard-map/index.ts'
-import type { Policy } from '../../base/index.ts'
-import type { ClusterConfig } from '../../machine/index.ts'
 import type { ExecuteRequest } from '../../protocol/index.ts'
 import type { DiskMonitor } from '../disk/disk-monitor.ts'
 import type { DiskReserve } from '../disk/disk-reserve.ts'
 import type { Conditions } from '../health/conditions.ts'
 import type { Readiness } from '../health/readiness.ts'
 import type { Shutdown } from '../health/shutdown.ts'
+import type { LocalPlacement } from '../heartbeats/heartbeat-sender.ts'
 import type { RevocationRecord } from '../heartbeats/revocation-record.ts'
 import type { Revocations } from '../heartbeats/revocations.ts'
 import type { SettingsCache } from '../heartbeats/settings-cache.ts'
@@ -46,11 +44,7 @@ export interface CommandExecutor {
 }
 
 /** The store's interface to the placement driver, which serves requests while this store leads group 1. */
-export interface PlacementHandler {
-  /** The placement settings of this store's configuration, for its heartbeats. */
-  readonly startupSettings?: Policy
-  /** The settings with which this store would plan as the placement driver. */
-  planSettings?(config: ClusterConfig): PlanSettings
+export interface PlacementHandler extends LocalPlacement {
   start(store: RequestContext): void
   /** Saves the cluster clock before a shutdown. Returns a promise if the store should wait for the commit. */
   checkpointTime?(): Promise<void> | undefined

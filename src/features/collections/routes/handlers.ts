@@ -1,6 +1,5 @@
 /** Runs a collection request, and splices the text of its records into the response. */
 import { LIMITS } from '../../../base/index.ts'
-import type { RequestOptions } from '../../../client/index.ts'
 import {
   type Exchange,
   inChunks,
@@ -10,8 +9,7 @@ import {
   STREAMED_FROM_BYTES,
   sendChunks,
 } from '../../../gateway/index.ts'
-import type { TextCollection } from '../../../recipes/collection/index.ts'
-import type { Access, CollectionClient } from '../client.ts'
+import type { Access, CollectionClient, RequestOptions, TextCollection } from '../client.ts'
 import { type Arguments, chargeOperations, readRequest } from './request.ts'
 import type { Action } from './schemas.ts'
 

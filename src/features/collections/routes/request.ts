@@ -24,8 +24,7 @@ import {
   rejection,
   validated,
 } from '../../../gateway/index.ts'
-import { PARTITION_VALUES, partitionPath, toPartitionName } from '../../../recipes/collection/index.ts'
-import { isNested, isPartition } from '../client.ts'
+import { isNested, isPartition, PARTITION_VALUES, partitionPath, toPartitionName } from '../client.ts'
 import { type Action, REQUESTS } from './schemas.ts'
 
 /** The limit of a body apart from its record. It has room for a name, an id and a cursor that are fully escaped. */
@@ -57,7 +56,7 @@ export async function readRequest<Name extends Action>(
 ): Promise<{ readonly target: CollectionName; readonly values: Arguments<Name> }> {
   const schema: z.ZodObject = REQUESTS[action]
   const [hasRecord, hasList] = ['value' in schema.shape, 'records' in schema.shape]
-  const body = await readBody(exchange, schema, hasList ? 'records' : undefined)
+  const body = await bodyOf(exchange, schema, hasList ? 'records' : undefined)
   const { fields } = body
   if (hasRecord && body.values[0] === undefined) throw fields.wrongType('value', 'the record')
   const { records } = fields.all
@@ -78,7 +77,7 @@ export async function readRequest<Name extends Action>(
 }
 
 /** `list` names the member whose elements have the records. */
-export async function readBody(exchange: Exchange, schema: z.ZodObject, list?: string): Promise<ParsedBody> {
+export async function bodyOf(exchange: Exchange, schema: z.ZodObject, list?: string): Promise<ParsedBody> {
   checkHeaders(exchange)
   const hasRecord = 'value' in schema.shape
   const bytesMax = ARGUMENT_BYTES_MAX + (hasRecord ? exchange.services.limits.valueBytesMax : 0)

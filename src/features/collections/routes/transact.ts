@@ -4,7 +4,6 @@
  * so that they share their reads, and the error of the first that fails is reported with its index.
  */
 import { LIMITS, latin1ToBytes } from '../../../base/index.ts'
-import type { IncrementOptions, Tx } from '../../../client/index.ts'
 import {
   boundField,
   type Exchange,
@@ -16,10 +15,15 @@ import {
   valueBytes,
 } from '../../../gateway/index.ts'
 import { FlotillaError } from '../../../protocol/index.ts'
-import type { TextWrite } from '../../../recipes/collection/index.ts'
-import { doneByReceipt } from '../../../recipes/queue/index.ts'
-import type { CollectionClient, Database } from '../client.ts'
-import { chargeOperations, checkedRecord, checkName, readBody, targetOf } from './request.ts'
+import {
+  type CollectionClient,
+  type Database,
+  doneByReceipt,
+  type IncrementOptions,
+  type TextWrite,
+  type Tx,
+} from '../client.ts'
+import { bodyOf, chargeOperations, checkedRecord, checkName, targetOf } from './request.ts'
 import { OPERATIONS, TRANSACT_REQUEST } from './schemas.ts'
 
 /** A validated and authorised operation. */
@@ -35,7 +39,7 @@ interface Step {
 const OK = { ok: true }
 
 export async function transact(client: CollectionClient, exchange: Exchange): Promise<void> {
-  const { fields, values } = await readBody(exchange, TRANSACT_REQUEST, 'ops')
+  const { fields, values } = await bodyOf(exchange, TRANSACT_REQUEST, 'ops')
   const ops = fields.get('ops')
   if (!Array.isArray(ops)) throw fields.wrongType('ops', 'a list of operations')
   if (ops.length > LIMITS.batchOpsMax)
