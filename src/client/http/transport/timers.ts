@@ -18,15 +18,15 @@ const STEP_MS = 250
 
 /**
  * Like `after`, but a pause of this process counts for one step at most. Timers run before sockets are read, so a plain
- * timeout that follows a pause says nothing about the peer. It ends after twice the delay at the latest, because a
- * hidden tab stretches every step.
+ * timeout that follows a pause says nothing about the peer. A hidden tab stretches every step, so after twice the delay,
+ * only one more follows.
  */
 export function afterRunning(timers: Timers, delayMs: number, run: () => void): Timer {
   const latestMs = timers.nowMs() + 2 * delayMs
   const step = (leftMs: number): Timer =>
     timers.after(Math.min(leftMs, STEP_MS), () => {
-      if (leftMs > STEP_MS && timers.nowMs() < latestMs) timer = step(leftMs - STEP_MS)
-      else run()
+      if (leftMs <= STEP_MS) run()
+      else timer = step(timers.nowMs() < latestMs ? leftMs - STEP_MS : STEP_MS)
     })
   let timer = step(delayMs)
   return { cancel: () => timer.cancel() }

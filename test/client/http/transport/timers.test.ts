@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { afterRunning } from '../../../../src/client/http/transport/timers.ts'
 
-test('timers that a hidden tab aligns to seconds at most double the timeout', () => {
+test('stretched timers end one step after twice the timeout, so that a waiting reply is read first', () => {
   const endOf = (alignmentMs: number): number | undefined => {
     let nowMs = 0
     let endMs: number | undefined
@@ -21,5 +21,5 @@ test('timers that a hidden tab aligns to seconds at most double the timeout', ()
     for (const fire of due) fire()
     return endMs
   }
-  assert.deepEqual([endOf(1), endOf(1_000)], [1_500, 3_000])
+  assert.deepEqual([endOf(1), endOf(1_000), endOf(5_000)], [1_500, 4_000, 10_000])
 })
