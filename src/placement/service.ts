@@ -8,7 +8,7 @@ import {
   type StoreId,
   type StoreInfo,
 } from '../../shard-map/index.ts'
-import { alignedDelayMs, assert, type Policy, type Timer, unreachable } from '../base/index.ts'
+import { alignedDelayMs, assert, type Policy, recordedPolicy, type Timer, unreachable } from '../base/index.ts'
 import {
   assignIdentity,
   type ClusterConfig,
@@ -107,7 +107,7 @@ export class PlacementService implements PlacementHandler {
   }
 
   planSettings(config: ClusterConfig): PlanSettings {
-    return driverSettings(config, this.#policy.own).plan
+    return driverSettings(config, recordedPolicy(config.settings) ?? this.#policy.own).plan
   }
 
   start(store: RequestContext): void {
