@@ -318,7 +318,7 @@ export class Collection<
   async delWhere(query: DeleteQuery<Input, Indexes> & RequestOptions, ...extra: never[]): Promise<number> {
     rejectArguments('delWhere', extra)
     rejectUnknownFields(query, 'delWhere', [...DEL_WHERE_FIELDS, ...REQUEST_OPTIONS])
-    const selection = checkSelection(captured(query as Query))
+    const selection = checkSelection(query as Query)
     toCallOptions('get', toRequest(query))
     return await sumOverParts(this.#catalog, toRequest(query), (part, options) => delWhere(part, selection, options))
   }

@@ -14,7 +14,7 @@ import { amountsOf, groupOfKey } from './groups.ts'
 import type { Index } from './layout.ts'
 import { Copy } from './partitions.ts'
 import { type Match, readPage } from './queries.ts'
-import type { Query } from './query-range.ts'
+import { captured, type Query } from './query-range.ts'
 import { parseRecord } from './record-json.ts'
 import { sourceOf } from './sources.ts'
 import { deleteAllEmptyGroups, deleteEmptyGroups } from './totals.ts'
@@ -28,7 +28,11 @@ function deletion(id: string): Write {
 }
 
 /** A missing or empty parameter must not widen a deletion to the whole collection. */
-export function checkSelection(query: Query): Query {
+export function checkSelection(given: Query): Query {
+  // Only the own fields of `where` count, so it would lose the getters of a class.
+  if (Object.getPrototypeOf(Object.getPrototypeOf(given.where ?? {}) ?? Object.prototype) !== null)
+    throw invalidArgument('where of delWhere must be a plain object')
+  const query = captured(given)
   const { where, from, to, startsWith } = query
   const unset = Object.entries(query).find(([name, value]) => DEL_WHERE_FIELDS.includes(name) && value === undefined)
   if (unset !== undefined) throw invalidArgument(`${unset[0]} of delWhere must not be undefined`)

@@ -381,6 +381,8 @@ collectionTest('a query keeps its getters, and a subclass of Date its spelling',
   assert.equal((await things.find('at', { at: new Seconds(2_000) }))?.id, 'b1')
   assert.equal(await things.count(new Selection()), 2)
   await assert.rejects(things.delWhere({ index: 'at', where: {}, to: 'z' }), INVALID)
+  const where = Object.assign(new Selection(), { at: new Seconds(0) })
+  await assert.rejects(things.delWhere({ index: 'at', where }), INVALID)
   assert.equal(await things.delWhere(new Selection()), 2)
   assert.deepEqual(idsOf(await things.list()), ['b1'])
 })
