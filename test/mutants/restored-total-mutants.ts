@@ -162,4 +162,12 @@ export const RESTORED_TOTAL_MUTANTS: readonly Mutant[] = [
     after: 'entry.value',
     breaks: 'a total that answers is exact',
   },
+  {
+    id: 'restored totals: mirror over a ready total',
+    area: 'mirrored totals',
+    file: 'tools/transfer/mirror/mirror.ts',
+    before: 'await suspendTotals(this.#target, this.#span)',
+    after: 'void suspendTotals',
+    breaks: 'a total that answers is exact',
+  },
 ]

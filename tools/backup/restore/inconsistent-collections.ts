@@ -7,14 +7,14 @@
  * Import this file dynamically, because it loads the recipes.
  */
 import type { Key } from '../../../shard-map/index.ts'
-import { DEFINITION, type Index, RECORDS } from '../../../src/recipes/collection/index.ts'
+import { DEFINITION, type Index, RECORDS, splitPartitionName } from '../../../src/recipes/collection/index.ts'
 import { type Context, displayKey, keyOf, type Session, UsageError } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
 import { putsOfRecords } from '../../transfer/bulk/ingest.ts'
 import { CollectionFinder } from '../../transfer/collections/finder.ts'
 import { compareIndexes, definitionsIn, indexesOf } from '../../transfer/collections/index-changes.ts'
 import { KnownTotals } from '../../transfer/collections/known-totals.ts'
-import { collectionOf, enclosingNames, partitionAround } from '../../transfer/collections/names.ts'
+import { collectionOf, enclosingNames, mastersAround } from '../../transfer/collections/names.ts'
 import type { IndexChange } from '../../transfer/collections/rebuild-warning.ts'
 import { scanPages } from '../../transfer/scan.ts'
 import { readRecordFile } from '../record-file.ts'
@@ -33,9 +33,6 @@ interface Findings {
   /** Whether all keys of a collection or partition will be those of the backup, if no other client writes to it. */
   readonly isIntact: (name: Key) => boolean
 }
-
-/** Matches a prefix that may select whole partitions without their master. */
-const IN_PARTITIONS = /\/p\/(?:[\da-f]{0,4}|[\da-f]{4}\/[^/]*\/?)$/
 
 export function isWhole({ into }: Selection, name: Key): boolean {
   return `${name}/`.startsWith(into)
@@ -62,7 +59,7 @@ export async function inconsistentCollections(
   const occupied = new Set<Key>()
   const isIntact = (name: Key): boolean => !isPartial && isWhole(selection, name) && !occupied.has(name)
   const changes: IndexChange[] = []
-  const isCut = enclosing.length > 0 || IN_PARTITIONS.test(selection.into)
+  const isCut = enclosing.length > 0 || mastersAround(selection.into).length > 0
   if (!isMerge && !isPartial && !isCut && replaced.size === 0) return { toRebuild: [], changes, isIntact }
   const finder = new CollectionFinder(session, totals)
   // `--replace` can delete keys of a collection without writing any.
@@ -109,10 +106,11 @@ export async function inconsistentCollections(
 
 /** A record names its partition, so one tenant would read the records of another, and could not change them. */
 function rejectOtherPartition({ prefix, into }: Selection): void {
-  const [from, to] = [partitionAround(prefix), partitionAround(into)]
-  if (from === undefined || to === undefined || from === to) return
+  const pathIn = (text: Key): Key => text.match(/\/p\/[\da-f]{4}\/[^/]+/g)?.at(-1) ?? ''
+  const [from, to] = [pathIn(prefix), pathIn(into)]
+  if (to === '' || to === from || ![from, to].some((path) => splitPartitionName(`-${path}`))) return
   throw new UsageError(
-    `--into ${displayKey(into)} is another partition than --prefix, and a record cannot change its partition; keep the end of the prefix, from /p/ on`,
+    `--into ${displayKey(into)} does not name the partition of --prefix, and a record cannot change its partition; keep the end of the prefix, from /p/ on`,
   )
 }
 

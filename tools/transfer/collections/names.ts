@@ -30,11 +30,10 @@ export function collectionOf(name: Key): Key {
   return splitPartitionName(name)?.collection ?? name
 }
 
-/** The name of the partition in which all keys with this prefix lie, if any. */
-export function partitionAround(prefix: Key): string | undefined {
-  return [...prefix.matchAll(/\/p\/[\da-f]{4}\/[^/]+/g)]
-    .map(({ 0: path, index }) => splitPartitionName(prefix.slice(0, index) + path)?.partition)
-    .findLast((name) => name !== undefined)
+/** The possible collections of whose partitions the prefix selects some or all, without their master. */
+export function mastersAround(prefix: Key): Key[] {
+  const at = prefix.search(/\/p\/(?:[\da-f]{0,4}|[\da-f]{4}\/[^/]*\/?)$/)
+  return at < 0 ? [] : [prefix.slice(0, at)]
 }
 
 /** The collections of the partitions among the names. */

@@ -111,9 +111,9 @@ export class TotalsGuard {
       const rest = this.withoutReadyTotals([...inexact, ...taken.map((put): Put => ({ ...put, condition: NONE }))])
       written += exact.length - taken.length
       if (rest.length === 0) continue
-      const usurped = ifAbsent ? await this.#withoutTotals(rest.map(nameOf).filter(this.isIntact)) : []
+      // A definition that has appeared since the start is that of a writer, which could not find the withheld one.
       const { forced = [], ordinary = [] } = Object.groupBy(rest, (put) =>
-        usurped.includes(nameOf(put)) ? 'forced' : 'ordinary',
+        this.isIntact(nameOf(put)) ? 'forced' : 'ordinary',
       )
       written += await this.around(
         () => rest,
@@ -122,11 +122,6 @@ export class TotalsGuard {
       await this.#renew(mastersOf(rest.map(nameOf)), true)
     }
     return written
-  }
-
-  /** A writer that declares nothing stores such a definition, because it does not find the withheld one. */
-  async #withoutTotals(names: readonly Key[]): Promise<Key[]> {
-    return (await this.#read(names)).flatMap(([name, { value }]) => (totalsIn(value).length === 0 ? name : []))
   }
 
   async #protect(names: readonly Key[]): Promise<void> {

@@ -207,6 +207,8 @@ export class Mirror {
     // The first comparison covers any changes that this call returns.
     await this.#source.changes()
     await this.#raiseRevisions()
+    const { suspendTotals } = await import('./target-totals.ts')
+    await suspendTotals(this.#target, this.#span)
     await this.#guard.begin()
     this.#checkpoint.update({ position: this.#source.position ?? null, guard: this.#guard.position ?? null })
     await this.#target.retry(() => this.#checkpoint.save())

@@ -99,8 +99,14 @@ test('totals under raw writes', async (t) => {
 
   await t.test('a partition is not restored into another one', async () => {
     await reset()
-    const ran = await attempt(`restore --prefix t/${a.prefix} --into t/${b.prefix} --replace`)
-    assert.deepEqual([ran.exitCode, await log.store.contents()], [EXIT.usage, backedUp])
+    for (const [prefix, into] of [
+      [a.prefix, b.prefix],
+      ['plain/id/', `${b.prefix}id/old`],
+      [b.prefix, `${b.prefix.slice(0, -1)}-old/`],
+    ]) {
+      const ran = await attempt(`restore --prefix t/${prefix} --into t/${into} --replace`)
+      assert.deepEqual([ran.exitCode, await log.store.contents()], [EXIT.usage, backedUp], into)
+    }
     assert.deepEqual(await warned(`restore --prefix t/${b.prefix} --into t/copy${b.prefix}`), [])
   })
 
@@ -202,7 +208,6 @@ test('totals under raw writes', async (t) => {
     for (const [route, body] of [
       ['get', { collection: 't/events', id: '1' }],
       ['list', { collection: 't/events' }],
-      ['count', { collection: 't/events' }],
       ['del', { collection: 't/events', id: '1' }],
       ['put', { collection: absent, id: '1', value: {} }],
       ['del', { collection: absent, id: '1' }],

@@ -9,6 +9,7 @@ import { startFlotilla } from '../../../support/cli/databases.ts'
 import { run } from '../../../support/cli/run.ts'
 import { assertExit } from '../../../support/cli/transfer-target.ts'
 import { newDirectory } from '../../../support/storage/directories.ts'
+import { startProxy } from '../../intercepting-proxy.ts'
 import { COPY, put } from '../log-fixture.ts'
 import { collectionsIn, EXACT, ndjson, startSales, UNREADY } from './totals-fixture.ts'
 
@@ -124,4 +125,20 @@ test('the totals of a mirror are not ready, so a write that arrived in part is c
   await target.client.put(`t/${b.prefix}id/3`, '{"tenant":"b","qty":3}')
   assertExit(await run(['collection', 'rebuild', 't/events', '-e', target.url]), 0)
   assert.deepEqual(await states(), ALL_EXACT)
+})
+
+test('a mirror into a target that has totals makes them unready before its first write', async (t) => {
+  const { url, b, sell } = await startSales(t)
+  await sell('3', 30)
+  for (const prefix of ['t/', 't/plain/id/', `t/${b.prefix}`]) {
+    const target = await startFlotilla(t)
+    const { states, sell, build } = collectionsIn(target.client)
+    await sell('1', 100)
+    const failures: unknown[] = []
+    const proxy = await startProxy(t, target, () => states().then(unobserved, (error) => void failures.push(error)))
+    assertExit(await run(['mirror', url, proxy.url, '--prefix', prefix, '--replace', '--until-caught-up']), 0)
+    await states()
+    await build()
+    assert.deepEqual([failures, await states()], [[], ALL_EXACT], prefix)
+  }
 })
