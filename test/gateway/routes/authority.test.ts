@@ -26,7 +26,7 @@ const STORED = {
 const WITHOUT_EFFECT = [
   'POST /changes',
   'POST /admin/restores',
-  ...['get', 'find', 'list', 'count'].map((name) => `POST /collections/${name}`),
+  ...['get', 'find', 'list', 'count', 'groups', 'total', 'partitions'].map((name) => `POST /collections/${name}`),
 ]
 const PARAMETERS: Readonly<Record<string, string>> = {
   key: 'YQ',
@@ -72,6 +72,8 @@ const BODIES = Object.entries<object>({
   '/collections/create': { collection: 'c', id: 'i', value: {} },
   '/collections/put': { collection: 'c', id: 'i', value: {} },
   '/collections/del': { collection: 'c', id: 'stored' },
+  '/collections/create-many': { collection: 'c', records: [{ id: 'i', value: {} }] },
+  '/transact': { ops: [{ op: 'increment', key: 'k' }] },
   '/stores': { id: 's9', address: '127.0.0.1:1' },
   '/nodes': { id: 's9', address: '127.0.0.1:1' },
   '{store}': { labels: { rack: 'r' } },
