@@ -89,7 +89,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     id: 'leave a plain transaction at the end of the queue',
     area: 'transactions',
     file: 'src/store/contention/reservations.ts',
-    before: 'reservation.rank = Math.min(reservation.rank, holder.rank + RANK_STEP_MS)',
+    before: 'reservation.rank = holder.rank + RANK_STEP_MS',
     after: '',
     breaks: 'a queue of transactions does not starve a compare-and-set loop',
   },

@@ -397,7 +397,8 @@ function followHolder(queue: ReservationList, reservation: Reservation, call: Ca
   reservation.followsAtMs = nowMs + PLAIN_WAIT_MS
   const holder = queue.holderOf(reservation.access)
   if (holder === undefined || reservation.turn?.isLost() !== true) return
-  reservation.rank = Math.min(reservation.rank, holder.rank + RANK_STEP_MS)
+  // After a lapse, the holder can be the younger one, and wait in another shard for a turn that this write would hold back.
+  reservation.rank = holder.rank + RANK_STEP_MS
   reservation.blocker = holder
   if (reservation.access.reads.size === 0) reservation.behind = holder.access
   else reservation.openMs = (holder.turn?.turnMs ?? 0) / 2
