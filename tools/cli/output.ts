@@ -16,17 +16,28 @@ export interface Column<Item> {
   readonly align?: 'right'
 }
 
+/** The time that cli-table3 takes grows with the square of its rows. */
+const CHUNK_ROWS_MAX = 200
+
 /** Renders aligned columns without borders. */
 export function formatTable<Item>(items: readonly Item[], columns: readonly Column<Item>[]): string {
-  const table = new Table({
-    ...PLAIN,
-    head: columns.map((column) => (column.title ?? column.name.replace(/(?<=[a-z0-9])[A-Z]/g, ' $&')).toUpperCase()),
-    colAligns: columns.map((column) => column.align ?? 'left'),
-  })
-  for (const item of items) {
-    table.push(columns.map((column) => (column.show === undefined ? plainText(column.value(item)) : column.show(item))))
-  }
-  return trimLines(table.toString())
+  const head = columns.map((column) =>
+    (column.title ?? column.name.replace(/(?<=[a-z0-9])[A-Z]/g, ' $&')).toUpperCase(),
+  )
+  const rows = items.map((item) =>
+    columns.map((column) => (column.show === undefined ? plainText(column.value(item)) : column.show(item))),
+  )
+  const colAligns = columns.map((column) => column.align ?? 'left')
+  const render = (widths: readonly number[]) =>
+    Array.from({ length: Math.max(1, Math.ceil(rows.length / CHUNK_ROWS_MAX)) }, (_, i) => {
+      const table = new Table({ ...PLAIN, head: i === 0 ? head : [], colAligns, colWidths: [...widths] })
+      table.push(...rows.slice(i * CHUNK_ROWS_MAX, (i + 1) * CHUNK_ROWS_MAX))
+      // Rendering fills in the widths that were not given.
+      return { text: table.toString(), widths: table.options.colWidths }
+    })
+  const chunks = render([])
+  const widths = columns.map((_, i) => chunks.reduce((max, chunk) => Math.max(max, chunk.widths[i] ?? 0), 0))
+  return trimLines((chunks.length === 1 ? chunks : render(widths)).map(({ text }) => text).join('\n'))
 }
 
 /** Renders one name and value per line. */
