@@ -1,4 +1,5 @@
 /** Point-in-time snapshots for commands that read a whole range. A store restart can lose a snapshot. */
+import type { Key } from '../../shard-map/index.ts'
 import { bytesToLatin1 } from '../../src/base/index.ts'
 import type { SnapshotDocument } from '../../src/gateway/documents/index.ts'
 import type { KeySpan } from '../../src/protocol/index.ts'
@@ -47,24 +48,35 @@ export async function closeSnapshot(session: Session, snapshot: SnapshotDocument
   }
 }
 
-/** Scans a snapshot. Calls `onTorn` if none is available, or if it is lost and the scan resumes on a new one. */
+/**
+ * Scans a snapshot. Calls `onTorn` if none is available, or if it is lost and the scan resumes on a new one. `skip`
+ * receives the last key of each page, and may return a later key, after which the scan continues.
+ */
 export async function* snapshotPages(
   session: Session,
   prefix: Uint8Array,
   lastKey: Uint8Array | undefined,
   onTorn: () => void,
+  skip?: (last: Key) => Key | undefined,
 ): AsyncGenerator<ScanPage> {
   let after = lastKey && bytesToLatin1(lastKey)
   for (;;) {
     const snapshot = await takeSnapshot(session, prefix)
     if (snapshot === undefined) onTorn()
-    const options = { span: spanOf(prefix), snapshot: snapshot?.id, after, pageSize: new PageSize() }
+    const options = { span: spanOf(prefix), snapshot: snapshot?.id, pageSize: new PageSize() }
     try {
-      for await (const page of scanPages(session, options)) {
-        yield page
-        const last = page.items.at(-1)
-        if (last !== undefined) after = keyOf(last)
-      }
+      let skipped: Key | undefined
+      do {
+        skipped = undefined
+        for await (const page of scanPages(session, { ...options, after })) {
+          yield page
+          const last = page.items.at(-1)
+          if (last === undefined) continue
+          skipped = skip?.(keyOf(last))
+          after = skipped ?? keyOf(last)
+          if (skipped !== undefined) break
+        }
+      } while (skipped !== undefined)
       return
     } catch (error) {
       if (!isSnapshotLost(error)) throw error

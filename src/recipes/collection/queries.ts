@@ -363,7 +363,7 @@ export function notReady({ title, details, partition }: Layout, index: Declarati
     code: 'INVALID_ARGUMENT',
     reason: 'index-not-ready',
     message: `${titleOf(index)} of ${title} has not been built; ${remedy}`,
-    hint: 'without JavaScript, flotilla collection rebuild completes a stored index or total; add-index adds an index where there are no partitions',
+    hint: 'without JavaScript, flotilla collection rebuild completes a stored index or total, and add-index or add-total adds one',
     outcome: 'none',
     retryable: false,
     details: { ...details, index: index.name },

@@ -26,6 +26,11 @@ export async function withClient<Result>(
   }
 }
 
+/** The options of a `Collection` that adopts the stored `partitionBy`. */
+export function partitioning({ partitionBy }: NamedCollection): { readonly partitionBy?: string } {
+  return partitionBy === undefined ? {} : { partitionBy }
+}
+
 /** Every command is idempotent, so the remedy for an outage is to run it again. */
 export function toCliError(error: FlotillaError, message: string, again?: string): CliError {
   const exitCode = error.outcome === 'unknown' ? EXIT.unavailable : exitCodeOf(error)

@@ -11,7 +11,14 @@ import {
   type Session,
 } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
-import { type JsonName, jsonName, type StoredCollection, scanCollections } from './definitions.ts'
+import {
+  type JsonName,
+  jsonName,
+  requireCollection,
+  type Selection,
+  type StoredCollection,
+  scanCollections,
+} from './definitions.ts'
 
 interface Total {
   readonly name: string
@@ -37,6 +44,7 @@ const NAME: Column<Row> = {
 }
 const TOTALS: Column<Row> = { name: 'totals', value: ({ totals }) => totals?.map(totalText).join('; ') }
 const PARTITION_BY: Column<Row> = { name: 'partitionBy', value: ({ partitionBy }) => partitionBy }
+const PARTITION: Column<Row> = { name: 'partition', value: ({ partition }) => partition }
 const COLUMNS: readonly Column<Row>[] = [
   NAME,
   { name: 'keyEncoding', value: ({ keyEncoding }) => keyEncoding },
@@ -44,6 +52,7 @@ const COLUMNS: readonly Column<Row>[] = [
   { name: 'error', value: ({ error }) => error },
   TOTALS,
   PARTITION_BY,
+  PARTITION,
 ]
 
 export async function listCollections(session: Session, prefix: Uint8Array): Promise<void> {
@@ -63,11 +72,20 @@ export async function listCollections(session: Session, prefix: Uint8Array): Pro
   } finally {
     await progress.clear()
   }
+  await print(session, collections)
+}
+
+/** Shows the indexes and totals as one partition has them. */
+export async function listPartition(session: Session, selection: Selection): Promise<void> {
+  await print(session, [rowOf(await requireCollection(session, selection))])
+}
+
+async function print(session: Session, collections: readonly Row[]): Promise<void> {
   const indexes: Column<Row> = {
     name: 'indexes',
     value: (row) => printable(row.error === undefined ? indexesText(row) || '-' : `error: ${row.error}`),
   }
-  const used = [TOTALS, PARTITION_BY]
+  const used = [TOTALS, PARTITION_BY, PARTITION]
     .filter((column) => collections.some((row) => column.value(row) !== undefined))
     .map(({ name, value }): Column<Row> => ({ name, value: (row) => printable(String(value(row) ?? '-')) }))
   await session.print({
@@ -79,21 +97,21 @@ export async function listCollections(session: Session, prefix: Uint8Array): Pro
   })
 }
 
-function rowOf({ fullName, name, definition }: StoredCollection): Row {
+function rowOf(stored: StoredCollection): Row {
   try {
-    const { indexes, partitionBy } = parseDefinition(definition, name)
+    const { indexes, partitionBy } = parseDefinition(stored.definition, stored.name)
     const totals = indexes.flatMap(({ name, fields, total, ready }) =>
       total ? { name, by: fields, ...total, ready } : [],
     )
     return {
-      ...jsonName(fullName),
+      ...jsonName(stored),
       indexes: indexes.flatMap(({ generation: _, ...index }) => (index.total ? [] : index)),
       ...(totals.length > 0 && { totals }),
       ...(partitionBy !== undefined && { partitionBy }),
     }
   } catch (error) {
     if (!(error instanceof FlotillaError)) throw error
-    return { ...jsonName(fullName), indexes: [], error: error.message }
+    return { ...jsonName(stored), indexes: [], error: error.message }
   }
 }
 

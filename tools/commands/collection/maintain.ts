@@ -1,22 +1,15 @@
 /** `flotilla collection check` and `rebuild`: run `Collection` on the stored definition, and report what it found. */
-import type { Key } from '../../../shard-map/index.ts'
-import { latin1ToBytes } from '../../../src/base/index.ts'
-import { type CheckResult, Collection, RECORDS } from '../../../src/recipes/collection/index.ts'
+import { type CheckResult, Collection } from '../../../src/recipes/collection/index.ts'
+import { type Column, formatDetails, printable, type Session, write } from '../../cli/index.ts'
+import { partitioning, withClient, withProgress } from './connection.ts'
 import {
-  CliError,
-  type Column,
-  displayKey,
-  EXIT,
-  formatDetails,
-  printable,
-  type Session,
-  write,
-} from '../../cli/index.ts'
-import { collectionCommand } from '../../transfer/collections/rebuild-warning.ts'
-import { spanOf } from '../../transfer/keys.ts'
-import { hasKey } from '../../transfer/scan.ts'
-import { withClient, withProgress } from './connection.ts'
-import { findPartition, type JsonName, jsonName, partitionByOf, requireCollection } from './definitions.ts'
+  type JsonName,
+  jsonName,
+  maintenanceCommand,
+  rejectMisplacedRecords,
+  requireCollection,
+  type Selection,
+} from './definitions.ts'
 
 type Action = 'check' | 'rebuild'
 
@@ -38,20 +31,21 @@ const COLUMNS: readonly Column<Report>[] = [
     name,
     value: (report: Report) => report[name].length,
   })),
+  { name: 'partition', value: ({ partition }) => partition },
 ]
 
 /** Prints the result, and returns whether the indexes now agree with the records. */
-export async function maintain(session: Session, action: Action, fullName: Key): Promise<boolean> {
-  const result = await run(session, action, fullName)
+export async function maintain(session: Session, action: Action, selection: Selection): Promise<boolean> {
+  const result = await run(session, action, selection)
   const { missing, extra, duplicates, invalid, unbuilt, wrongTotals, divergedPartitions } = result
   const repairable = missing + extra + wrongTotals.length + divergedPartitions.length
   const ok = (action === 'check' ? repairable : 0) + duplicates.length + invalid.length + unbuilt.length === 0
-  const report: Report = { ...jsonName(fullName), ok, ...result }
+  const report: Report = { ...jsonName(selection), ok, ...result }
   await session.print({
     document: report,
     items: [report],
     columns: COLUMNS,
-    table: () => textOf(action, report, session.suggest(collectionCommand('rebuild', fullName))),
+    table: () => textOf(action, report, session.suggest(maintenanceCommand('rebuild', selection))),
     raw: `${JSON.stringify(report)}\n`,
   })
   if (action === 'rebuild' && !ok && session.format !== 'table')
@@ -59,27 +53,16 @@ export async function maintain(session: Session, action: Action, fullName: Key):
   return ok
 }
 
-/** Adopts the stored `partitionBy`. The name of a partition selects only that partition. */
-async function run(session: Session, action: Action, fullName: Key): Promise<CheckResult> {
-  const { collection, partitionBy, partition } =
-    (await findPartition(session, fullName)) ?? (await wholeCollection(session, fullName))
-  return await withClient(session, collection, collectionCommand(action, fullName), (client, options) =>
+async function run(session: Session, action: Action, selection: Selection): Promise<CheckResult> {
+  const stored = await requireCollection(session, selection)
+  await rejectMisplacedRecords(session, stored)
+  const { name, partition } = stored
+  return await withClient(session, stored, maintenanceCommand(action, stored), (client, options) =>
     withProgress(session, action === 'check' ? 'checked' : 'rebuilt', (progress) => {
-      const whole = new Collection(client, collection.name, partitionBy === undefined ? {} : { partitionBy })
+      const whole = new Collection(client, name, partitioning(stored))
       return (partition === undefined ? whole : whole.partition(partition))[action]({ ...options, ...progress })
     }),
   )
-}
-
-async function wholeCollection(session: Session, fullName: Key) {
-  const collection = await requireCollection(session, fullName)
-  const partitionBy = partitionByOf(collection)
-  if (partitionBy !== undefined && (await hasKey(session, spanOf(latin1ToBytes(fullName + RECORDS)), () => true))) {
-    const message = `${displayKey(fullName)} is partitioned, but has records outside its partitions`
-    const hint = 'a partition that is restored under another name must keep the end of its prefix, from /p/ on'
-    throw new CliError(EXIT.precondition, 'PRECONDITION_FAILED', message, [], hint)
-  }
-  return { collection, partitionBy, partition: undefined }
 }
 
 function textOf(action: Action, report: Report, rebuild: string): string {

@@ -3,6 +3,7 @@
  *
  * | Field of an exported line | Meaning                                                                               |
  * |---------------------------|---------------------------------------------------------------------------------------|
+ * | `partition`               | The name of the record's partition, if the collection has partitions                  |
  * | `recordId`                | The id                                                                                |
  * | `record`                  | The record's text, spliced in                                                         |
  * | `recordText`              | That text as a string instead, if it has line breaks or white space around it         |
@@ -11,12 +12,20 @@
  * The names differ from `id` and `value`, so that a file of plain records is not mistaken for an export.
  */
 import { isCount, jsonMember, LIMITS, parseJson } from '../../../src/base/index.ts'
-import { DEPTH_MAX, isTooDeep } from '../../../src/recipes/collection/index.ts'
+import {
+  DEPTH_MAX,
+  fieldOf,
+  isTooDeep,
+  PARTITION_VALUES,
+  toPartitionName,
+} from '../../../src/recipes/collection/index.ts'
 import { UNPRINTABLE } from '../../cli/printable.ts'
-import { hasTooManyParts, TOO_LARGE } from '../../transfer/import/line-file.ts'
+import { hasTooManyParts, InvalidLineError, TOO_LARGE } from '../../transfer/import/line-file.ts'
+import type { NamedCollection } from './definitions.ts'
 import { invalidRecord, type JsonObject, type Place } from './json-objects.ts'
 
 export interface TextRecord {
+  readonly partition: string | undefined
   readonly id: string
   readonly text: string
   readonly ttl: number | undefined
@@ -24,21 +33,35 @@ export interface TextRecord {
 
 export type FileRecord = TextRecord & Place
 
+type Partitioning = Pick<NamedCollection, 'partitionBy' | 'partition'>
 type Members = Readonly<Record<string, unknown>>
 
-const EXPORTED_FIELDS = ['recordId', 'record', 'recordText', 'expiresIn']
+const EXPORTED_FIELDS = ['partition', 'recordId', 'record', 'recordText', 'expiresIn']
 /** MongoDB's Extended JSON wraps an id in an object with one of these members. */
 const ID_WRAPPERS = ['$oid', '$uuid', '$numberLong', '$numberInt', '$numberDouble', '$numberDecimal']
 
+/** A line has a partition, but the collection has none. */
+export class UnpartitionedError extends InvalidLineError {
+  /** The fields of the record that name its partition. One of them is the `partitionBy` of its source. */
+  readonly fields: readonly string[]
+
+  constructor(place: Place, fields: readonly string[]) {
+    const why = 'has a "partition", so the collection must be partitioned, or equal ids would replace each other'
+    super(place.line, invalidRecord(place, why).message)
+    this.fields = fields
+  }
+}
+
 /** A terminal receives control characters escaped. Within `recordText`, they still import as the same text. */
-export function exportedLine({ id, text, ttl }: TextRecord, isTerminal: boolean): string {
+export function exportedLine({ partition, id, text, ttl }: TextRecord, isTerminal: boolean): string {
   const isSpliced = !/^\s|[\r\n]|\s$/.test(text) && !(isTerminal && text.search(UNPRINTABLE) >= 0)
   const record = isSpliced ? `"record":${text}` : `"recordText":${JSON.stringify(text)}`
-  return `{"recordId":${JSON.stringify(id)},${record}${ttl === undefined ? '' : `,"expiresIn":${ttl}`}}\n`
+  const place = partition === undefined ? '' : `"partition":${JSON.stringify(partition)},`
+  return `{${place}"recordId":${JSON.stringify(id)},${record}${ttl === undefined ? '' : `,"expiresIn":${ttl}`}}\n`
 }
 
 /** Without `idField`, the object must be an exported line. Throws InvalidLineError. */
-export function recordOf(object: JsonObject, idField: string | undefined): FileRecord {
+export function recordOf(object: JsonObject, idField: string | undefined, target: Partitioning): FileRecord {
   if (hasTooManyParts(object.text)) throw invalidRecord(object, TOO_LARGE)
   const members = parseJson(object.text) as Members | undefined
   if (members === undefined)
@@ -51,7 +74,38 @@ export function recordOf(object: JsonObject, idField: string | undefined): FileR
     throw invalidRecord(object, 'must have an id that is valid Unicode and not empty')
   if (Buffer.byteLength(record.text) > LIMITS.valueBytesMax) throw invalidRecord(object, TOO_LARGE)
   if (isTooDeep(record.text)) throw invalidRecord(object, `must have at most ${DEPTH_MAX} levels of nesting`)
-  return { ...object, ...record }
+  const [value, given] =
+    idField === undefined
+      ? ['record' in members ? members.record : parseJson(record.text), members.partition]
+      : [members]
+  return { ...object, ...record, partition: partitionOf(object, value, given, target) }
+}
+
+/** The record decides its partition. `given` is that of an exported line. */
+function partitionOf(place: Place, record: unknown, given: unknown, target: Partitioning): string | undefined {
+  const { partitionBy } = target
+  const named = toPartitionName(given)
+  if (given !== undefined && named === undefined)
+    throw invalidRecord(place, `must have a "partition" that is ${PARTITION_VALUES}`)
+  if (partitionBy === undefined) {
+    if (named === undefined) return undefined
+    throw new UnpartitionedError(place, [...fieldsNaming(named, record)])
+  }
+  const field = `the field ${JSON.stringify(partitionBy)}`
+  const partition = toPartitionName(fieldOf(record, partitionBy))
+  if (partition === undefined)
+    throw invalidRecord(place, `must have ${PARTITION_VALUES} in ${field}, which names its partition`)
+  if ((named ?? partition) !== partition) throw invalidRecord(place, `must have a "partition" that equals ${field}`)
+  if ((target.partition ?? partition) !== partition)
+    throw invalidRecord(place, `must have the value of --partition in ${field}`)
+  return partition
+}
+
+function* fieldsNaming(partition: string, value: unknown, path?: string): Generator<string> {
+  if (path !== undefined && toPartitionName(value) === partition) yield path
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) return
+  for (const [name, member] of Object.entries(value))
+    if (/^[^.]+$/.test(name)) yield* fieldsNaming(partition, member, path === undefined ? name : `${path}.${name}`)
 }
 
 function isExported(members: Members): members is Members & { readonly recordId: string } {
@@ -60,7 +114,7 @@ function isExported(members: Members): members is Members & { readonly recordId:
   return typeof members.recordId === 'string' && hasOneRecord && isKnown
 }
 
-function fromExport(object: JsonObject, members: Members): TextRecord {
+function fromExport(object: JsonObject, members: Members): Omit<TextRecord, 'partition'> {
   if (!isExported(members)) {
     const field = ['_id', 'id'].find((name) => name in members) ?? 'FIELD'
     throw invalidRecord(object, `is not from flotilla collection export; name the field with its id: --id ${field}`)

@@ -25,11 +25,17 @@ export interface IndexChange {
 
 export type ChangedIndexes = Omit<Rebuild, 'command'> & Pick<IndexChange, 'toBuild' | 'toDrop'>
 
+export function collectionCommand(
+  action: 'check' | 'rebuild' | 'create' | 'add-index' | 'drop-index',
+  name: Key,
+): string {
+  return `flotilla collection ${action} ${nameArgument(name)}`
+}
+
 /** Quotes neither make control characters safe for a terminal, nor keep a word from being read as an option. */
-export function collectionCommand(action: 'check' | 'rebuild' | 'add-index' | 'drop-index', name: Key): string {
+export function nameArgument(name: Key): string {
   const isPlain = !isEscaped(name) && !name.startsWith('-')
-  const argument = isPlain ? shellWord(jsonKey(latin1ToBytes(name)).key) : `--key-base64 ${keyToBase64(name)}`
-  return `flotilla collection ${action} ${argument}`
+  return isPlain ? shellWord(jsonKey(latin1ToBytes(name)).key) : `--key-base64 ${keyToBase64(name)}`
 }
 
 /** Returns the entries of `inconsistentCollections` in the JSON output. */

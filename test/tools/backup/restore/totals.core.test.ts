@@ -177,20 +177,20 @@ test('totals under raw writes', async (t) => {
     const stray = { name: 'stray', fields: ['absent'], unique: false, generation: '00000000', ready: true }
     await client.put(copy, JSON.stringify({ ...definition, indexes: [...definition.indexes, stray] }))
     const wrongTotals = [{ partition: 'a/é', total: 'all' }]
-    const report = async (action: string, name: string) => {
-      const { exitCode, stdout } = await cli('collection', action, name)
+    const report = async (...words: string[]) => {
+      const { exitCode, stdout } = await cli('collection', ...words)
       const { records, wrongTotals, divergedPartitions } = JSON.parse(stdout)
       return [exitCode, records, wrongTotals, divergedPartitions]
     }
-    assert.deepEqual(await report('check', `t/${a.prefix.slice(0, -1)}`), [1, 2, wrongTotals, []])
-    assert.deepEqual(await report('check', `t/${b.prefix.slice(0, -1)}`), [1, 2, [], ['b']])
+    assert.deepEqual(await report('check', 't/events', '--partition', 'a/é'), [1, 2, wrongTotals, []])
+    assert.deepEqual(await report('check', 't/events', '--partition', 'b'), [1, 2, [], ['b']])
     const { stdout } = await cli('collection', 'check', 't/events', '-o', 'table')
     assert.match(stdout, /partition "a\/é": total all .*\npartition "b": /)
     assert.deepEqual(await report('rebuild', 't/events'), [0, 4, wrongTotals, ['b']])
     assert.deepEqual([await report('check', 't/events'), await states()], [[0, 4, [], []], ALL_EXACT])
   })
 
-  await t.test('ls lists a partitioned collection once, and the other commands and the routes reject it', async () => {
+  await t.test('ls lists a partitioned collection once, and the path of a partition is no name', async () => {
     const totals = [{ name: 'all', by: [], sum: ['qty'], ready: true }]
     assert.deepEqual(JSON.parse((await cli('collection', 'ls')).stdout).collections, [
       { name: 't/events', indexes: [], totals, partitionBy: 'tenant' },
@@ -198,12 +198,7 @@ test('totals under raw writes', async (t) => {
     ])
     const before = await log.store.contents()
     const absent = `t/${events.partition('absent').prefix.slice(0, -1)}`
-    for (const words of [
-      'export t/events',
-      'drop-index t/events all',
-      `import ${absent} -`,
-      `add-index ${absent} qty qty`,
-    ])
+    for (const words of [`import ${absent} -`, `add-index ${absent} qty qty`])
       assertExit(await cli('collection', ...words.split(' ')), EXIT.usage)
     for (const [route, body] of [
       ['get', { collection: 't/events', id: '1' }],
