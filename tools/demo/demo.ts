@@ -39,7 +39,9 @@ const BROKER_PORT = 4222
 const PORT_WAIT_MS = 3_000
 /** How long the check of an external broker may delay startup. */
 const BROKER_MS_MAX = 1_000
-const READY_MS_MAX = 60_000
+/** A slower start is explained. It has no deadline, because the time that a busy machine needs has no bound. */
+const SLOW_START_MS = 30_000
+const PROBE_MS_MAX = 5_000
 const STOP_MS_MAX = 30_000
 const POLL_INTERVAL_MS = 100
 
@@ -67,15 +69,19 @@ const LOGGED: Readonly<Record<string, string>> = {
  * Prints the demo's startup progress. During long gaps it lists the stores that are not ready, because a slow start on
  * a busy machine would otherwise look like a hang.
  */
-class StartupProgress {
+export class StartupProgress {
   readonly #clock: Clock
   readonly #print: (text: string) => void
   readonly #startedMs: number
   readonly #missing: Set<string>
+  readonly #logs: string
+  #isExplained = false
   #timer: Timer | undefined
   #isOver = false
 
-  constructor(clock: Clock, stores: readonly string[], print: (text: string) => void) {
+  /** `logs` names the stores' log files. */
+  constructor(clock: Clock, stores: readonly string[], logs: string, print: (text: string) => void) {
+    this.#logs = logs
     this.#clock = clock
     this.#print = print
     this.#startedMs = clock.nowMs()
@@ -109,8 +115,12 @@ class StartupProgress {
   #resetReminder(): void {
     this.#timer?.cancel()
     this.#timer = this.#clock.after(SILENCE_MS_MAX, () => {
-      const seconds = Math.round((this.#clock.nowMs() - this.#startedMs) / 1000)
-      this.report('', `still waiting for ${[...this.#missing].join(', ')} after ${seconds} s`)
+      const waitedMs = this.#clock.nowMs() - this.#startedMs
+      this.report('', `still waiting for ${[...this.#missing].join(', ')} after ${Math.round(waitedMs / 1000)} s`)
+      if (waitedMs < SLOW_START_MS || this.#isExplained) return
+      this.#isExplained = true
+      this.report('', 'a busy machine can take minutes, so the demo waits for as long as the stores are running')
+      this.report('', `Ctrl-C stops them; their logs are in ${this.#logs}`)
     })
   }
 }
@@ -159,9 +169,13 @@ ${style.bold('Try')}
   ${command} shard ls${endpoint}
   kill -9 ${stores[1]?.pid}      ${style.dim('test failover: the other two stores take over')}
 
-${style.dim(`The console is at ${first}/console, and the API reference at ${first}/docs. Logs are in ${path.join(directory, '*', 'flotilla.log')}.`)}
+${style.dim(`The console is at ${first}/console, and the API reference at ${first}/docs. Logs are in ${logsIn(directory)}.`)}
 ${style.dim('Ctrl-C stops everything; the data is kept for the next run.')}
 `
+}
+
+function logsIn(directory: string): string {
+  return path.join(directory, '*', 'flotilla.log')
 }
 
 /** Describes the unexpected exit of a store. */
@@ -202,7 +216,8 @@ class Demo {
     this.#options = options
     this.#context = options.context
     const ids = STORES.map(({ id }) => id)
-    this.#steps = new StartupProgress(this.#context.clock, ids, (text) => this.#print(text))
+    const logs = logsIn(options.directory)
+    this.#steps = new StartupProgress(this.#context.clock, ids, logs, (text) => this.#print(text))
   }
 
   async run(): Promise<number> {
@@ -339,14 +354,13 @@ class Demo {
     })
   }
 
-  /** Resolves when all stores are ready. Rejects if one exits or the deadline passes. */
+  /** Resolves when all stores are ready. Rejects if one exits. */
   async #allReady(): Promise<'ready'> {
-    const deadlineMs = this.#context.clock.nowMs() + READY_MS_MAX
-    await Promise.all(this.#stores.map((store) => this.#ready(store, deadlineMs)))
+    await Promise.all(this.#stores.map((store) => this.#ready(store)))
     return 'ready'
   }
 
-  async #ready(store: ChildStore, deadlineMs: number): Promise<void> {
+  async #ready(store: ChildStore): Promise<void> {
     while (!(await isReady(store.url))) {
       if (this.#isStopping) return
       const ended = this.#stores.find((candidate) => !candidate.isRunning)
@@ -354,8 +368,6 @@ class Demo {
         await ended.ended
         throw this.#startFailure(ended, ended.lastError ?? 'it exited without an error message')
       }
-      if (this.#context.clock.nowMs() > deadlineMs)
-        throw this.#startFailure(store, `it is not ready after ${READY_MS_MAX / 1000} s`)
       await this.#pause()
     }
     this.#steps.ready(store.id)
@@ -396,7 +408,7 @@ class Demo {
 
 function isReady(url: string): Promise<boolean> {
   return new Promise((resolve) => {
-    const probe = request(`${url}/readyz`, { timeout: 1000, agent: false }, (response) => {
+    const probe = request(`${url}/readyz`, { timeout: PROBE_MS_MAX, agent: false }, (response) => {
       response.resume()
       resolve(response.statusCode === 200)
     })

@@ -6,8 +6,9 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { test } from 'node:test'
 import { LogFile } from '../../../tools/demo/child-store.ts'
-import { formatWarning, styleOf } from '../../../tools/demo/demo.ts'
+import { formatWarning, StartupProgress, styleOf } from '../../../tools/demo/demo.ts'
 import { probePort } from '../../../tools/demo/ports.ts'
+import { VirtualClock } from '../../support/clocks/virtual-clock.ts'
 
 test('a log file appends, and rotates when full', async () => {
   const directory = mkdtempSync(path.join(tmpdir(), 'flotilla-log-'))
@@ -42,6 +43,19 @@ test("shows only warnings and errors from a store's log", () => {
   assert.equal(formatWarning('{"level":40'), undefined)
   assert.equal(formatWarning('error: UNAVAILABLE: taken'), 'error: UNAVAILABLE: taken')
   assert.equal(formatWarning('  try: something'), undefined)
+})
+
+test('a slow start is explained once, and its reminders continue', () => {
+  const clock = new VirtualClock()
+  const lines: string[] = []
+  const progress = new StartupProgress(clock, ['s1', 's2'], 'data/*/flotilla.log', (line) => lines.push(line))
+  const explanations = () => lines.filter((line) => line.includes('data/*/flotilla.log')).length
+  progress.ready('s1')
+  clock.advance(20_000)
+  assert.equal(explanations(), 0)
+  clock.advance(100_000)
+  assert.equal(explanations(), 1)
+  assert.match(lines.at(-1) ?? '', /waiting for s2 after 120 s/)
 })
 
 test('detects a port in use', async () => {
