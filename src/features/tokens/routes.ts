@@ -79,7 +79,7 @@ const token = z.object({
   expiresAt: z.string().nullable(),
 }) satisfies z.ZodType<TokenDocument>
 const changed = token.extend({ unreached: z.array(z.string()).describe('Stores that have not confirmed the change.') })
-const access = token.pick({ role: true, prefixes: true }).extend({
+const access = token.pick({ role: true, prefixes: true, expiresAt: true }).extend({
   name: z.string().nullable().describe('Null if the gateway does not authenticate requests.'),
 }) satisfies z.ZodType<AccessDocument>
 
@@ -90,7 +90,7 @@ export function tokenRoutes(settings: SettingsPort | undefined): RouteDefinition
       handler: showAccess,
       role: 'read',
       operationId: 'showAccess',
-      summary: "Get the name, role and prefixes of the caller's token",
+      summary: "Get the name, role, prefixes and expiry time of the caller's token",
       responses: [json(access, 'The rights of the caller')],
     }),
     operating({
@@ -132,10 +132,12 @@ export function tokenRoutes(settings: SettingsPort | undefined): RouteDefinition
 
 function showAccess(exchange: Exchange): void {
   const { grant } = exchange
+  const expiresAtMs = grant?.token.expiresAtMs
+  const expiresAt = expiresAtMs === undefined ? null : new Date(expiresAtMs).toISOString()
   const document: AccessDocument =
     grant === undefined
-      ? { name: null, role: 'admin', prefixes: [] }
-      : { name: grant.name, role: grant.token.role, prefixes: prefixTexts(grant.token) }
+      ? { name: null, role: 'admin', prefixes: [], expiresAt }
+      : { name: grant.name, role: grant.token.role, prefixes: prefixTexts(grant.token), expiresAt }
   exchange.sendJson(200, document)
 }
 

@@ -64,7 +64,7 @@ export interface TokenDocument {
 }
 
 /** The response of `GET /access`. */
-export interface AccessDocument extends Pick<TokenDocument, 'role' | 'prefixes'> {
+export interface AccessDocument extends Pick<TokenDocument, 'role' | 'prefixes' | 'expiresAt'> {
   readonly name: string | null
 }
 

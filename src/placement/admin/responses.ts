@@ -9,7 +9,7 @@ import {
   stepToText,
   storeStepToText,
 } from '../../../shard-map/index.ts'
-import type { OperatorRecord, StepRecord } from '../../machine/index.ts'
+import { type OperatorRecord, type StepRecord, shardsChangedBy } from '../../machine/index.ts'
 import type { DatedDecision } from '../scheduling.ts'
 
 /** Builds the admin API's response bodies for operators and scheduler decisions. */
@@ -51,6 +51,7 @@ export function operatorDocument(operator: OperatorRecord, waitReason: string | 
   return {
     id: String(id),
     ...planDocument(plan),
+    ...(plan.kind === 'split' && state === 'finished' ? { newShards: shardsChangedBy(operator).slice(1) } : {}),
     state,
     steps: steps.map(stepDocument),
     createdAt: timeText(createdMs),

@@ -81,12 +81,18 @@ test('tells a token its own rights, and does not audit the question', async (t) 
     name: 'shop-name',
     role: 'write',
     prefixes: ['shop/', 'shop0', 'cart/'],
+    expiresAt: null,
   })
-  assert.deepEqual((await h.ask('/access', as('reader'))).json(), { name: 'reader-name', role: 'read', prefixes: [] })
+  assert.deepEqual((await h.ask('/access', as('reader'))).json(), {
+    name: 'reader-name',
+    role: 'read',
+    prefixes: [],
+    expiresAt: null,
+  })
   await h.problem('/access', {}, 401, 'UNAUTHENTICATED')
   assert.ok(!events.some(({ type }) => type.startsWith('admin_')))
   const open = await startHarness(t)
-  assert.deepEqual((await open.ask('/access')).json(), { name: null, role: 'admin', prefixes: [] })
+  assert.deepEqual((await open.ask('/access')).json(), { name: null, role: 'admin', prefixes: [], expiresAt: null })
 })
 
 test('enforces the read, write and admin roles', async (t) => {

@@ -120,6 +120,7 @@ export const operator = z
     kind: z.string(),
     shard: z.int().describe('0 if the operator targets a store.'),
     with: z.int().optional().describe('The other shard of a merge.'),
+    newShards: z.array(z.int()).optional().describe('The shards that a finished split has created, in key order.'),
     store: z.string().optional().describe('The target store.'),
     state: z.enum(['running', 'finished', 'failed', 'cancelled']),
     reason: z.string(),
