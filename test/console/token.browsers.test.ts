@@ -122,6 +122,8 @@ test('the console creates a token once, keeps it until it is saved, and revokes 
   await click(page, 'New token …')
   await page.getByLabel('Name').fill('acme')
   await page.getByLabel('Key prefix').fill('<b>/')
+  await page.getByLabel('Days').fill('0')
+  await page.getByText('The days must be from 1 to 11574').waitFor()
   await page.getByLabel('Days').fill('90')
   const dialog = page.getByRole('dialog')
   const dismiss = async (): Promise<void> => {
@@ -166,7 +168,12 @@ test('the console creates a token once, keeps it until it is saved, and revokes 
 test('a prefix token lands on its keys, is told its prefixes, and makes no forbidden request', { skip }, async (t) => {
   const { viewer, page, admin, signIn } = await start(t)
   const prefixes = ['shop/', 'cart\u202e/']
-  const { token } = await admin<{ token: string }>('POST', '/admin/tokens', { name: 'shop', role: 'read', prefixes })
+  const { token } = await admin<{ token: string }>('POST', '/admin/tokens', {
+    name: 'shop',
+    role: 'read',
+    prefixes,
+    expiresIn: 30 * 86_400,
+  })
   await admin('POST', '/batch', { ops: [{ op: 'put', key: 'shop/1', value: 'fig' }] })
   await page.clock.install()
   const forbidden: string[] = []
@@ -176,6 +183,7 @@ test('a prefix token lands on its keys, is told its prefixes, and makes no forbi
   await page.locator('.health', { hasText: 'Healthy' }).waitFor()
   const rights = page.getByRole('region', { name: 'Token' })
   assert.deepEqual(await rights.getByRole('link').allTextContents(), ['shop/', 'cart\\u{202e}/'])
+  await rights.getByText(/^Expires \d{4}-.* UTC$/).waitFor()
   assert.deepEqual(await page.locator('nav a').allTextContents(), ['Data'])
   assert.equal(await page.locator('.notice').count(), 0)
   await picture(viewer, 'prefix-token')

@@ -3,8 +3,11 @@ import { describe } from 'node:test'
 import { CHROMIUM_ABSENT, findChromium } from '../support/browser.ts'
 import { consoleStory } from '../support/gateway/console-story.ts'
 import { collectionSteps } from './console/collection-steps.ts'
+import { conflictSteps } from './console/conflict-steps.ts'
 import { editingSteps } from './console/editing-steps.ts'
 import { listingSteps } from './console/listing-steps.ts'
+import { partitionSteps } from './console/partition-steps.ts'
+import { placeSteps } from './console/place-steps.ts'
 import { queueSteps } from './console/queue-steps.ts'
 
 const CHROMIUM = findChromium()
@@ -16,4 +19,7 @@ describe('the console’s Data page', { skip: CHROMIUM === undefined ? CHROMIUM_
   listingSteps(story)
   collectionSteps(story)
   queueSteps(story)
+  placeSteps(story)
+  conflictSteps(story)
+  partitionSteps(story)
 })

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { Page } from 'playwright-core'
+import type { Page, Route } from 'playwright-core'
 import type { History, Store } from '../../src/console/api/shapes.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { CHROMIUM_ABSENT, findChromium, nextFrame, openViewer, picture } from '../support/browser.ts'
@@ -130,6 +130,41 @@ describe("the console's pages", { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT
     for (const name of ['Next', 'Steps of operator 30']) await click(name)
     await assertKept(() => page.getByRole('button', { name: 'Steps of operator 30', expanded: true }).waitFor())
     await page.unrouteAll({ behavior: 'wait' })
+  })
+
+  step('Back undoes a filter and the turn of a page', async ({ page }) => {
+    await page.route('**/rpc-log?*', (route) => route.fulfill({ json: { calls: appendCalls(60, Date.now()) } }))
+    await visit(viewer(), 'rpc')
+    await page.getByRole('button', { name: 'Next' }).click()
+    await page.getByLabel('Shard').fill('2')
+    await page.keyboard.press('Enter')
+    await page.getByText('1 to 25 of 60').waitFor()
+    await page.goBack()
+    await page.getByText('26 to 50 of 60').waitFor()
+    assert.equal(await page.getByLabel('Shard').inputValue(), '')
+    await page.goBack()
+    await page.getByText('1 to 25 of 60').waitFor()
+    await page.unrouteAll({ behavior: 'wait' })
+  })
+
+  it('health greys as soon as any request fails, although a refresh is still running', async (t) => {
+    const own = await openViewer(browser())
+    const { page } = own
+    t.after(() => page.context().close())
+    await page.clock.install()
+    await visit(own, 'stores')
+    await page.locator('.health .dot.good').waitFor()
+    await page.locator('main .badge.good').first().waitFor()
+    const held = Promise.withResolvers<Route>()
+    await page.route('**/admin/stores', held.resolve)
+    await page.keyboard.press('r')
+    const request = await held.promise
+    // From here on no status arrives, and none is old enough to count as late.
+    await page.route('**/admin/status', () => {})
+    await page.clock.setFixedTime(await page.evaluate<number>('Date.now()'))
+    await request.abort()
+    await page.locator('.health .dot.idle').waitFor()
+    assert.equal(await colouredStates(page), 0)
   })
 
   step('a label with spaces or hidden characters is spelled out, and editing keeps it', async ({ page }) => {

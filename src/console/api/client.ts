@@ -18,6 +18,11 @@ export class Failure extends Error {
     this.requestId = requestId
     this.problem = problem
   }
+
+  /** Whether a write that failed in this way may have been applied. */
+  get isOutcomeUnknown(): boolean {
+    return this.code === 'UNREACHABLE' || ('outcome' in this.problem && this.problem.outcome === 'unknown')
+  }
 }
 
 export interface RequestOptions {
@@ -43,9 +48,12 @@ const REQUEST_MS_MAX = 20_000
 
 export class Client {
   readonly #credentials: Credentials
+  readonly #unreachable: () => void
 
-  constructor(credentials: Credentials) {
+  /** `unreachable` is called whenever a request gets no response from a gateway. */
+  constructor(credentials: Credentials, unreachable = (): void => {}) {
     this.#credentials = credentials
+    this.#unreachable = unreachable
   }
 
   /** Returns the parsed body. All methods reject with Failure. */
@@ -83,8 +91,10 @@ export class Client {
       })
     } catch (error) {
       // A network error, a timeout or an abort.
+      if (options.signal?.aborted !== true) this.#unreachable()
       throw isWrite ? unknownOutcome('the gateway did not respond', 0) : unanswered(error)
     }
+    if (response.status >= 500 && isReplaced(response, method)) this.#unreachable()
     if (isWrite && isReplaced(response, method))
       throw unknownOutcome(`a proxy responded with status ${response.status}`, response.status)
     if (response.ok) return response

@@ -1,5 +1,6 @@
 /** Reads data, falling back to a stale read if no leader responds, so that keys can be inspected during an outage. */
 import { asFailure, type Client, type Failure } from './client.ts'
+import type { Entry } from './shapes.ts'
 
 /** Why a stale read was needed, and its maximum age if the replica knows it. */
 export interface Staleness {
@@ -31,4 +32,9 @@ export async function readData(
     const staleMs = Number(answer.headers.get('Flotilla-Staleness-Ms') ?? STALE_MS_UNKNOWN)
     return { answer, old: { failure, seconds: staleMs < STALE_MS_UNKNOWN ? staleMs / 1000 : undefined } }
   }
+}
+
+/** Reads one percent-encoded key, never stale. Absence is common, and a browser would log each 404 of a get as an error. */
+export async function fetchEntry(client: Client, key: string): Promise<Entry | undefined> {
+  return (await client.json<{ readonly items: readonly Entry[] }>(`kv?start=${key}&end=${key}%00`)).items[0]
 }

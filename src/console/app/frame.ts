@@ -10,6 +10,7 @@ import type { Access, Status } from '../api/shapes.ts'
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
 import { Painter } from '../dom/patch.ts'
 import { keyNode, shown } from '../parts/components.ts'
+import { clockSecond } from '../parts/format.ts'
 import { visible } from '../parts/kv/keys.ts'
 import type { World } from '../world.ts'
 import { type ClusterState, clusterState } from './cluster-state.ts'
@@ -42,7 +43,7 @@ export interface Section {
 }
 
 const TOAST_MS = 3_000
-const NO_ACCESS: Access = { name: null, role: 'read', prefixes: [] }
+const NO_ACCESS: Access = { name: null, role: 'read', prefixes: [], expiresAt: null }
 
 /** What the shell has loaded with one token. */
 interface Queries {
@@ -86,7 +87,7 @@ export class Frame {
       },
       refused: () => this.#refreshScheduler?.stop(),
     })
-    const client = new Client(this.#session)
+    const client = new Client(this.#session, () => this.#report.doubt())
     const responses = (): ResponseCache => this.#responses
     const queries = (): Queries => this.#queries
     this.#context = {
@@ -106,12 +107,21 @@ export class Frame {
       endpoint: new URL('.', location.href).href.slice(0, -1),
       redraw,
       refreshSoon: () => this.#refreshScheduler?.refreshSoon(),
+      refreshNow: () => {
+        // A running refresh may be waiting for a slow store.
+        if (this.#refreshScheduler?.isRefreshing === true) void this.#page?.refresh()
+        this.#refreshScheduler?.refreshNow()
+      },
       navigate: (target) => {
         location.hash = target
       },
       rename: (target) => {
         this.#shownHash = target
         history.replaceState(null, '', target)
+      },
+      advance: (target) => {
+        this.#shownHash = target
+        if (target !== location.hash) history.pushState(null, '', target)
       },
       showToast: (text) => this.#showToast(text),
     }
@@ -134,6 +144,8 @@ export class Frame {
 
   start(): void {
     applyTheme(chosenTheme(this.#world))
+    // Each page scrolls to its own selection, once that has loaded.
+    history.scrollRestoration = 'manual'
     addEventListener('hashchange', () => this.#follow())
     document.addEventListener('keydown', (event) => this.#shortcuts.take(event))
     addEventListener('beforeunload', (event) => this.#dialogs.isHeld && event.preventDefault())
@@ -180,7 +192,10 @@ export class Frame {
       this.#context.client,
       this.#world,
       () => this.#refresh(),
-      () => this.redraw(),
+      (hasBroken) => {
+        if (hasBroken) this.#report.doubt()
+        this.redraw()
+      },
     )
   }
 
@@ -249,7 +264,7 @@ export class Frame {
       ? h('p.empty', 'Enter an access token to use the console.')
       : (this.#page?.render() ?? shown(this.#queries.access, () => null))
     // This covers the pages that are paused or do not refresh.
-    const className = this.#report.failure === undefined ? undefined : 'outdated'
+    const className = this.#report.isUnconfirmed ? 'outdated' : undefined
     return [
       h('a.skip', { href: '#content', onclick: (event: Event) => this.#skip(event) }, 'Skip to content'),
       h('div.frame', this.#side(), h('main', { id: 'content', tabindex: '-1', class: className }, content)),
@@ -301,7 +316,7 @@ export class Frame {
             ),
           ),
       ),
-      h('div.corner', this.#health(), rightsOf(this.#context.access), this.#corner()),
+      h('div.corner', this.#health(), rightsOf(this.#context.access, this.#world.nowMs()), this.#corner()),
     )
   }
 
@@ -371,13 +386,14 @@ function landingOf({ view, query }: Route, { role, prefixes: [prefix] }: Access)
   return isOverviewForbidden || isAllKeysForbidden ? link('data', '', { prefix }) : undefined
 }
 
-function rightsOf({ name, role, prefixes }: Access): Child {
+function rightsOf({ name, role, prefixes, expiresAt }: Access, nowMs: number): Child {
   if (name === null) return null
   return h(
     'section.rights',
     { 'aria-label': 'Token' },
     h('p.muted', 'Token ', h('b', visible(name)), `, role ${role}`, prefixes.length > 0 && ', for these prefixes:'),
     prefixes.map((prefix) => h('a', { href: link('data', '', { prefix }) }, keyNode(prefix))),
+    expiresAt && h('p.muted', `Expires ${clockSecond(expiresAt, nowMs)}`),
   )
 }
 

@@ -34,6 +34,7 @@ export class Loaded<Value> {
   #requestNumber = 0
   #requestedMs = 0
   #valueMs = 0
+  #isDoubted = false
 
   /** `name` is the cache key, and must include all query parameters. `readCache` is an optional second cache lookup. */
   constructor(
@@ -50,10 +51,23 @@ export class Loaded<Value> {
     this.#readCache = () => this.#responses.get<Value>(this.#name()) ?? readCache?.()
   }
 
-  /** The value's age if it is stale, because the last fetch failed or is slow. */
+  /** The value's age if it is stale, because the last fetch failed or is slow, or the value is in doubt. */
   get ageSeconds(): number | undefined {
-    const isCurrent = this.isOwn && this.failure === undefined && this.waitedSeconds === undefined
+    const isCurrent = this.isOwn && !this.isUnconfirmed && this.waitedSeconds === undefined
     return this.value === undefined || isCurrent ? undefined : (this.#context.world.nowMs() - this.#valueMs) / 1000
+  }
+
+  /** True from a failure or a call of `doubt` until the next value arrives. */
+  get isUnconfirmed(): boolean {
+    return this.#isDoubted || this.failure !== undefined
+  }
+
+  /** Marks the value as stale until a request that starts now confirms it. */
+  doubt(): void {
+    if (this.value === undefined || this.isUnconfirmed) return
+    this.#isDoubted = true
+    void this.reload()
+    this.#context.redraw()
   }
 
   /** How long the pending request has taken, if it is slow. */
@@ -74,6 +88,12 @@ export class Loaded<Value> {
     return this.#pending
   }
 
+  /** Like `load`, but supersedes a pending request, which may have read too early. */
+  reload(): Promise<void> {
+    this.#pending = undefined
+    return this.load()
+  }
+
   async #load(name: string): Promise<void> {
     const { world, redraw } = this.#context
     const requestNumber = ++this.#requestNumber
@@ -87,6 +107,7 @@ export class Loaded<Value> {
       this.value = value
       this.#valueMs = world.nowMs()
       this.isOwn = true
+      this.#isDoubted = false
       this.failure = undefined
       this.#responses.set(name, { value, atMs: this.#valueMs })
     } catch (error) {

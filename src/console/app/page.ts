@@ -24,10 +24,14 @@ export interface Context {
   redraw(): void
   /** Refreshes the page as soon as the pace of refreshes allows. */
   refreshSoon(): void
+  /** Refreshes the page at once, to show the result of an action. */
+  refreshNow(): void
   /** Navigates to a link. */
   navigate(link: string): void
   /** Replaces the URL without reopening the view. */
   rename(link: string): void
+  /** Like `rename`, but Back returns to the previous URL. */
+  advance(link: string): void
   /** Shows a toast message. */
   showToast(text: string): void
 }

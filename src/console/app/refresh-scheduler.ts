@@ -33,12 +33,13 @@ export class RefreshScheduler {
   #isRefreshing = false
   #isStopped = false
   #isRefreshQueued = false
+  #isUrgent = false
   #isCooledDown = false
   #pollMs = POLL_MS
   #mayFollow = false
 
-  /** `refresh` refreshes the view, and returns whether operators are running. */
-  constructor(client: Client, world: World, refresh: () => Promise<boolean>, changed: () => void) {
+  /** `refresh` refreshes the view, and returns whether operators are running. `changed` reports the stream's state. */
+  constructor(client: Client, world: World, refresh: () => Promise<boolean>, changed: (hasBroken: boolean) => void) {
     this.#world = world
     this.#refresh = refresh
     this.#follow = () => {
@@ -49,9 +50,10 @@ export class RefreshScheduler {
         },
         state: (state) => {
           // A broken stream is the first sign that the store has died.
-          if (this.state === 'live' && state !== 'live') this.refreshNow()
+          const hasBroken = this.state === 'live' && state === 'lost'
+          if (hasBroken) this.refreshNow()
           this.state = state
-          changed()
+          changed(hasBroken)
         },
       })
     }
@@ -72,8 +74,14 @@ export class RefreshScheduler {
     document.removeEventListener('visibilitychange', this.#visible)
   }
 
+  get isRefreshing(): boolean {
+    return this.#isRefreshing
+  }
+
+  /** A refresh that is running may have read too early, so another follows it without a cooldown. */
   refreshNow(): void {
     this.#isRefreshQueued = true
+    this.#isUrgent = true
     if (!this.#isRefreshing) this.#schedule(0)
   }
 
@@ -100,6 +108,7 @@ export class RefreshScheduler {
     if (document.hidden) return
     this.#isRefreshing = true
     this.#isRefreshQueued = false
+    this.#isUrgent = false
     this.#isCooledDown = false
     const startMs = this.#world.nowMs()
     try {
@@ -108,7 +117,9 @@ export class RefreshScheduler {
       this.#isRefreshing = false
     }
     const tookMs = this.#world.nowMs() - startMs
-    const cooldownMs = Math.max(INTERVAL_MS_MIN, Math.min(COOLDOWN_MS_MAX, COOLDOWN_FACTOR * tookMs))
+    const cooldownMs = this.#isUrgent
+      ? 0
+      : Math.max(INTERVAL_MS_MIN, Math.min(COOLDOWN_MS_MAX, COOLDOWN_FACTOR * tookMs))
     this.#schedule(cooldownMs, () => {
       this.#isCooledDown = true
       this.#schedule(this.#isRefreshQueued ? 0 : Math.max(0, this.#pollMs - cooldownMs))

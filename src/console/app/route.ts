@@ -23,15 +23,23 @@ function decoded(text: string): string {
   }
 }
 
+/** Changes the URL without reopening the view. Only `advance` adds an entry to the browser's history. */
+interface Address {
+  rename(link: string): void
+  advance(link: string): void
+}
+
+type Changes = Readonly<Record<string, string | undefined>>
+
 /** The state of a page that its link holds, so that it survives a reload and a return from another page. */
 export class Place {
   readonly #route: Route
-  readonly #rename: (link: string) => void
-  #query: Readonly<Record<string, string | undefined>>
+  readonly #address: Address
+  #query: Changes
 
-  constructor(route: Route, rename: (link: string) => void) {
+  constructor(route: Route, address: Address) {
     this.#route = route
-    this.#rename = rename
+    this.#address = address
     this.#query = Object.fromEntries(route.query)
   }
 
@@ -40,9 +48,18 @@ export class Place {
   }
 
   /** Changes the given parameters, and removes those that are undefined. */
-  set(changes: Readonly<Record<string, string | undefined>>): void {
+  set(changes: Changes): void {
+    this.#address.rename(this.#linkWith(changes))
+  }
+
+  /** Like `set`, for a change that shows other rows. Back undoes it. */
+  go(changes: Changes): void {
+    this.#address.advance(this.#linkWith(changes))
+  }
+
+  #linkWith(changes: Changes): string {
     this.#query = { ...this.#query, ...changes }
-    this.#rename(link(this.#route.view, this.#route.item, this.#query))
+    return link(this.#route.view, this.#route.item, this.#query)
   }
 }
 

@@ -64,6 +64,19 @@ export function withCommands(text: string): Child {
   return text.split('`').map((part, index) => (index % 2 === 0 ? visible(part) : h('code', visible(part))))
 }
 
+/** These replace the gateway's hints, which name commands of the CLI. */
+const REMEDIES: ReadonlyMap<string, readonly [view: string, page: string, rest: string]> = new Map([
+  ['OPERATOR_CONFLICT', ['operators', 'Operators', ' shows what is running, and can cancel it.']],
+  ['SHARD_NOT_FOUND', ['shards', 'Shard map', ' lists the shards.']],
+  ['STORE_NOT_FOUND', ['stores', 'Stores', ' lists the stores.']],
+])
+
+function remedyOf({ code, hint }: Failure): Child {
+  const [view, page, rest] = REMEDIES.get(code) ?? []
+  if (view !== undefined) return h('p', 'The page ', h('a', { href: link(view) }, page), rest)
+  return hint !== undefined && h('p', withCommands(hint))
+}
+
 /** `age` is the age of the stale data shown below the notice. */
 export function failureNotice(failure: Failure, age?: string): VirtualNode {
   const ids = (failure.problem as { readonly details?: { readonly ids?: readonly string[] } }).details?.ids ?? []
@@ -71,11 +84,11 @@ export function failureNotice(failure: Failure, age?: string): VirtualNode {
     'div.notice.bad',
     { role: 'alert' },
     h('p', h('b', visible(failure.message)), failure.status > 0 && h('span.code', ` ${failure.code}`)),
-    failure.hint !== undefined && h('p', withCommands(failure.hint)),
+    remedyOf(failure),
     ids.length > 0 &&
       h(
         'p',
-        'details.ids:',
+        ids.length === 1 ? 'Record:' : 'Records:',
         ids.map((id) => [' ', keyNode(String(id))]),
       ),
     age !== undefined && h('p', `Showing data from ${age} ago.`),
@@ -132,7 +145,9 @@ const OPERATOR_TONES: Readonly<Record<Operator['state'], string>> = {
   cancelled: 'idle',
 }
 
-export function operatorState(state: Operator['state']): VirtualNode {
+/** An operator that was cancelled or has failed keeps running until its rollback ends. */
+export function operatorState({ state, endsAs }: Operator): VirtualNode {
+  if (endsAs !== undefined) return badge(endsAs === 'cancelled' ? 'cancelling' : 'rolling back', OPERATOR_TONES[endsAs])
   return badge(state, OPERATOR_TONES[state])
 }
 
@@ -168,7 +183,7 @@ export function facts(...rows: readonly (readonly [string, Child])[]): VirtualNo
   )
 }
 
-export function button(label: Child, onclick: () => void, properties: Properties = {}): VirtualNode {
+export function button(label: Child, onclick: (event: Event) => void, properties: Properties = {}): VirtualNode {
   return h('button', { type: 'button', onclick, ...properties }, label)
 }
 

@@ -19,7 +19,7 @@ export class FilteredLog<Value> {
     filters: readonly Filter[],
     fetch: (query: Readonly<Record<string, string>>) => Promise<Value>,
   ) {
-    this.place = new Place(route, context.rename)
+    this.place = new Place(route, context)
     this.pager = new Pager(this.place, true)
     this.filters = new Filters(filters, this.place, context.world.nowMs, () => {
       this.pager.reset()

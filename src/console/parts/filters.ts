@@ -61,7 +61,7 @@ export class Filters {
 
   #apply(): void {
     this.#applied = this.#parsed()
-    this.#place.set(this.#applied)
+    this.#place.go(this.#applied)
     this.#changed()
   }
 

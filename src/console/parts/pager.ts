@@ -1,6 +1,7 @@
 /** Client-side pagination, which keeps long tables usable on small screens. */
 import type { Place } from '../app/route.ts'
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
+import { scrollToTopOfList } from './scrolling.ts'
 
 const PAGE_ROWS = 25
 
@@ -24,12 +25,8 @@ export class Pager {
   }
 
   reset(): void {
-    this.#turnTo(0)
-  }
-
-  #turnTo(page: number): void {
-    this.#page = page
-    this.#place?.set({ page: page > 0 ? String(page + 1) : undefined })
+    this.#page = 0
+    this.#place?.set({ page: undefined })
   }
 
   /** Returns the rows of the current page. */
@@ -63,10 +60,9 @@ export class Pager {
         type: 'button',
         disabled: isEnd,
         onclick: (event: Event) => {
-          this.#turnTo(this.#page + pages)
-          // The controls are at the bottom, so scroll to the top of the new page.
-          const card = (event.currentTarget as Element).closest('.card')
-          if ((card?.getBoundingClientRect().top ?? 0) < 0) card?.scrollIntoView()
+          this.#page += pages
+          this.#place?.go({ page: this.#page > 0 ? String(this.#page + 1) : undefined })
+          scrollToTopOfList(event)
         },
       },
       text,

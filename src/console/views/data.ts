@@ -1,10 +1,10 @@
 /**
  * The data browser. It lists a prefix as raw keys, as a collection or as a queue, beside a panel for one key.
  *
- * The link holds the prefix, the kind of list, its query and page, and the selected key. The panel outlives a change of
- * the list, and everything that closes it asks first if it has a draft.
+ * The link holds the prefix, the kind of list, its query and page, and the selected key. Each change of it is an entry in
+ * the browser's history. A panel closes when the list leaves its prefix, except that the draft of an existing key stays
+ * beside a warning. Everything that closes a panel asks first if it has a draft.
  */
-import { asFailure, type Client, type Failure } from '../api/client.ts'
 import type { OpenSnapshots } from '../api/shapes.ts'
 import { Loaded } from '../app/loaded.ts'
 import type { Context, Page } from '../app/page.ts'
@@ -13,6 +13,7 @@ import { link, type Route } from '../app/route.ts'
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
 import { CollectionView } from '../parts/collection/collection-view.ts'
 import {
+  badge,
   button,
   card,
   choices,
@@ -27,14 +28,15 @@ import { span } from '../parts/format.ts'
 import { LiveChanges } from '../parts/kv/changes.ts'
 import { KeyList } from '../parts/kv/key-list.ts'
 import { boundText, compareKeys, percentBytes, percentText, utf8Bytes } from '../parts/kv/keys.ts'
-import type { Host, Listing } from '../parts/kv/listing.ts'
+import type { Host, LinkQuery, Listing } from '../parts/kv/listing.ts'
 import { NewPanel } from '../parts/kv/new-panel.ts'
-import { fetchDefinition, isQueue } from '../parts/kv/owner.ts'
 import { mayDrop, type Panel } from '../parts/kv/panel.ts'
 import { PrefixBrowser } from '../parts/kv/prefix-browser.ts'
+import { identify, isNamed, PrefixMarks } from '../parts/kv/prefix-kinds.ts'
 import { ValuePanel } from '../parts/kv/value-panel.ts'
 import { Pager } from '../parts/pager.ts'
 import { QueueView } from '../parts/queue/queue-view.ts'
+import { SelectedRow } from '../parts/scrolling.ts'
 import { type Column, table } from '../parts/table.ts'
 
 const KINDS = {
@@ -61,6 +63,7 @@ export function openData(context: Context, route: Route): Page {
 interface Scope {
   readonly prefix: string
   readonly browser: PrefixBrowser
+  readonly marks: PrefixMarks
   /** The parameters for the first listing. */
   readonly query: URLSearchParams
   /** The ways to list the prefix, of which the first is the default. */
@@ -80,6 +83,8 @@ class DataPage implements Page {
   #isReversed: boolean
   #scope: Scope
   #panel: Panel | undefined
+  readonly #selectedRow = new SelectedRow()
+  #isClosed = false
 
   constructor(context: Context, { query }: Route) {
     this.#context = context
@@ -104,7 +109,13 @@ class DataPage implements Page {
   close(): void {
     removeEventListener('beforeunload', this.#beforeUnload)
     this.#changes.close()
+    this.#closeScope()
+    this.#isClosed = true
+  }
+
+  #closeScope(): void {
     this.#scope.browser.close()
+    this.#scope.marks.close()
   }
 
   async refresh(): Promise<void> {
@@ -115,7 +126,7 @@ class DataPage implements Page {
     const scope = this.#scope
     if (!mayList(this.#context.access, scope.prefix)) return
     // A count can take many seconds, and paces itself.
-    void scope.browser.refresh()
+    void scope.browser.refresh().then(() => scope.marks.refresh())
     if (scope.open !== undefined) {
       await Promise.all([scope.open.listing.refresh(), this.#identify(scope)])
       return
@@ -127,16 +138,25 @@ class DataPage implements Page {
     const kind = possible.find((each) => each === asked) ?? scope.kinds[0] ?? 'keys'
     scope.open ??= this.#listingOf(scope, kind, asked === null || asked === kind ? scope.query : new URLSearchParams())
     this.#context.redraw()
+    void scope.marks.refresh()
     await scope.open.listing.refresh()
   }
 
   async #identify(scope: Scope): Promise<void> {
-    if (!scope.isKnown) Object.assign(scope, await kindsOf(this.#context.client, scope.prefix))
+    if (scope.isKnown) return
+    const { structures, isKnown } = await identify(this.#context.client, scope.prefix)
+    // The raw keys are available even without an answer.
+    scope.kinds = [...structures.map((each) => (each === 'partition' ? 'collection' : each)), 'keys']
+    scope.isKnown = isKnown
   }
 
   #scopeOf(prefix: string, query = new URLSearchParams()): Scope {
     const browser = new PrefixBrowser(this.#context, prefix, (chosen) => this.#browse(chosen))
-    return { prefix, browser, query, kinds: ['keys'], isKnown: !/[^/]\/$/.test(prefix) }
+    const marks = new PrefixMarks(this.#context, () =>
+      scope.open?.kind === 'keys' ? [`${prefix}/`, ...browser.children] : [],
+    )
+    const scope: Scope = { prefix, browser, marks, query, kinds: ['keys'], isKnown: !isNamed(prefix) }
+    return scope
   }
 
   #listingOf({ prefix }: Scope, kind: Kind, query: URLSearchParams): NonNullable<Scope['open']> {
@@ -147,7 +167,9 @@ class DataPage implements Page {
       query,
       selected: () => this.#panel?.key,
       select: (key) => this.#select(key),
-      moved: () => this.#rename(),
+      selectedRow: this.#selectedRow,
+      browse: (other, place) => this.#browse(other, place),
+      moved: () => this.#advance(),
       written: () => this.#written(),
     })
     return { kind, listing }
@@ -163,25 +185,37 @@ class DataPage implements Page {
     void this.#panel?.refresh()
   }
 
-  #rename(): void {
+  #advance(): void {
+    // A write can end after the user has left the page.
+    if (this.#isClosed) return
     const { prefix, open, query } = this.#scope
     const list = open === undefined ? Object.fromEntries(query) : { as: open.kind, ...open.listing.place }
     const key = this.#panel?.key && percentText(this.#panel.key)
-    this.#context.rename(link('data', '', { prefix, ...list, reverse: this.#isReversed ? 'true' : '', key }))
+    this.#context.advance(link('data', '', { prefix, ...list, reverse: this.#isReversed ? 'true' : '', key }))
   }
 
-  #browse(prefix: string): void {
+  #browse(prefix: string, query: LinkQuery = {}): void {
+    const key = this.#panel?.key
+    if (prefix !== this.#scope.prefix && key === undefined) {
+      // The form of a new key or record belongs to the prefix that it was opened in.
+      if (!this.mayClose()) {
+        this.#typed = this.#scope.prefix
+        return
+      }
+      this.#panel = undefined
+    }
+    if (key !== undefined && !isWithin(key, prefix) && this.#panel?.hasDraft !== true) this.#panel = undefined
     this.#typed = prefix
-    this.#scope.browser.close()
-    this.#scope = this.#scopeOf(prefix)
+    this.#closeScope()
+    this.#scope = this.#scopeOf(prefix, new URLSearchParams(query))
     this.#changes.turnTo(prefix)
-    this.#rename()
+    this.#advance()
     void this.#refreshList()
   }
 
   #list(kind: Kind, query = new URLSearchParams()): void {
     this.#scope.open = this.#listingOf(this.#scope, kind, query)
-    this.#rename()
+    this.#advance()
     void this.#refreshList()
   }
 
@@ -189,7 +223,7 @@ class DataPage implements Page {
     this.#isReversed = !this.#isReversed
     const { open, query } = this.#scope
     query.delete('pages')
-    if (open === undefined) this.#rename()
+    if (open === undefined) this.#advance()
     else this.#list(open.kind, new URLSearchParams({ ...open.listing.place, pages: '' }))
   }
 
@@ -214,12 +248,12 @@ class DataPage implements Page {
 
   #show(panel: Panel | undefined): void {
     this.#panel = panel
-    this.#rename()
+    this.#advance()
     void panel?.refresh()
   }
 
   render(): Child {
-    const { prefix, browser, kinds, open } = this.#scope
+    const { prefix, browser, marks, kinds, open } = this.#scope
     const kind = open?.kind
     const all = (Object.keys(KINDS) as Kind[]).filter((each) => each === kind || kinds.includes(each))
     const options = all.map((value) => ({ value, label: KINDS[value].label }))
@@ -231,24 +265,58 @@ class DataPage implements Page {
         'Data',
         this.#form(),
         this.#changes.toggle(prefix),
-        kind !== 'queue' &&
+        this.#listsKeys &&
           mayWrite(access) &&
           button(isRecord ? 'New record' : 'New key', () => this.#create(isRecord), { disabled: !open }),
       ),
       browser.render(
         kind === 'keys',
         kind !== undefined && options.length > 1 && choices('Listed as', options, kind, (chosen) => this.#list(chosen)),
+        (child) => marks.of(child).map((structure) => [badge(structure, 'busy'), ' ']),
       ),
+      kind === 'keys' && this.#offers(),
       open?.listing.summary?.(),
       h(
         'div.split',
         { key: 'split', class: kind },
         card(undefined, list ?? h('p.loading', { role: 'status' }, 'Loading …')),
-        this.#panel !== undefined && card(undefined, this.#panel.render()),
+        this.#panel !== undefined && card(undefined, this.#elsewhereNotice(), this.#panel.render()),
       ),
       this.#changes.render(),
       kind === 'keys' && this.#snapshots.render(),
     ]
+  }
+
+  /** False for the jobs of a queue and for partitions, which can be neither reversed nor created here. */
+  get #listsKeys(): boolean {
+    const { open } = this.#scope
+    return open?.kind !== 'queue' && open?.listing.hasPartitions !== true
+  }
+
+  /** The name of a collection or a queue, without its final slash, lists internal keys. */
+  #offers(): Child {
+    const { prefix, marks } = this.#scope
+    return marks.of(`${prefix}/`).map((structure) =>
+      h(
+        'div.notice.row',
+        { role: 'status' },
+        h('p.told', keyNode(prefix), ` is a ${structure}. The list below has its raw keys.`),
+        button(
+          `Open the ${structure}`,
+          () => this.#browse(`${prefix}/`, structure === 'queue' ? { as: 'queue' } : {}),
+          {
+            class: 'primary',
+          },
+        ),
+      ),
+    )
+  }
+
+  #elsewhereNotice(): Child {
+    const key = this.#panel?.key
+    const { prefix } = this.#scope
+    if (key === undefined || isWithin(key, prefix)) return null
+    return h('p.notice.warn.told', 'This key is not in the listed prefix ', keyNode(prefix), '.')
   }
 
   #allowedPrefixes(): Child {
@@ -281,7 +349,7 @@ class DataPage implements Page {
         },
       }),
       h('button', { type: 'submit' }, 'Show'),
-      this.#scope.open?.kind !== 'queue' &&
+      this.#listsKeys &&
         h(
           'label.check',
           h('input', { type: 'checkbox', checked: this.#isReversed, onchange: () => this.#reverse() }),
@@ -291,16 +359,9 @@ class DataPage implements Page {
   }
 }
 
-/** Asks whether the prefix `NAME/` is a collection or a queue. Its raw keys are available even without an answer. */
-async function kindsOf(client: Client, prefix: string): Promise<Pick<Scope, 'kinds' | 'isKnown'>> {
-  const name = utf8Bytes(prefix.slice(0, -1))
-  const answers: (boolean | Failure)[] = await Promise.all([
-    fetchDefinition(client, name).then((definition) => definition !== undefined, asFailure),
-    isQueue(client, name).catch(asFailure),
-  ])
-  const found = (['collection', 'queue'] as const).filter((_, i) => answers[i] === true)
-  const isKnown = answers.every((answer) => typeof answer === 'boolean' || [400, 403, 413].includes(answer.status))
-  return { kinds: [...found, 'keys'], isKnown }
+function isWithin(key: Uint8Array, prefix: string): boolean {
+  const start = utf8Bytes(prefix)
+  return compareKeys(key.subarray(0, start.length), start) === 0
 }
 
 /** The table of open snapshots, with one row for each store that holds a part. */

@@ -75,17 +75,17 @@ class HeatmapPage implements Page {
   }
 
   /** Stores the current selection in the link. */
-  #rename(): void {
+  #rename(change = this.#context.rename): void {
     this.#named = undefined
     const grid = this.#grid.value
     const query = grid === undefined ? {} : { ...windowQuery(grid, this.#window), ...cellQuery(grid, this.#chosen) }
-    this.#context.rename(link('heatmap', '', { of: this.#heat === 'both' ? undefined : this.#heat, ...query }))
+    change(link('heatmap', '', { of: this.#heat === 'both' ? undefined : this.#heat, ...query }))
   }
 
   #showWindow(window: Window | undefined): void {
     this.#window = window
     this.#isWindowExpired = false
-    this.#rename()
+    this.#rename(this.#context.advance)
   }
 
   #choose(cell: Cell): void {

@@ -64,7 +64,7 @@ class HistoryPage implements Page {
 
   constructor(context: Context, route: Route) {
     this.#context = context
-    this.#place = new Place(route, context.rename)
+    this.#place = new Place(route, context)
     this.#pager = new Pager(this.#place)
     const requested = this.#place.get('since')
     this.#range = RANGES.find(({ value }) => value === requested)?.value ?? '1h'
@@ -92,7 +92,7 @@ class HistoryPage implements Page {
         'History',
         choices<Range>('Time', RANGES, this.#range, (range) => {
           this.#range = range
-          this.#place.set({ since: range })
+          this.#place.go({ since: range })
           this.#pager.reset()
           void this.#history.load()
         }),

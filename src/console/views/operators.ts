@@ -10,6 +10,7 @@ import { timeAxis } from '../parts/charts/time-axis.ts'
 import { extentOf, type Span, ticksOf } from '../parts/charts/time-shape.ts'
 import {
   durationText,
+  MOVES_FINISH,
   operatorError,
   operatorSubject,
   operatorWait,
@@ -17,6 +18,7 @@ import {
   stepMark,
   stepTime,
 } from '../parts/cluster/operators.ts'
+import { SplitResult } from '../parts/cluster/split-result.ts'
 import {
   badge,
   button,
@@ -33,6 +35,7 @@ import {
 } from '../parts/components.ts'
 import { visible } from '../parts/kv/keys.ts'
 import { Pager } from '../parts/pager.ts'
+import { scrollIntoSight } from '../parts/scrolling.ts'
 import { table } from '../parts/table.ts'
 
 const PAUSE_SECONDS_MAX = 86_400
@@ -44,7 +47,7 @@ type Form = 'bars' | 'table'
 
 export function openOperators(context: Context, route: Route): Page {
   const { client } = context
-  const place = new Place(route, context.rename)
+  const place = new Place(route, context)
   const pager = new Pager(place)
   const form = (): Form => (place.get('as') === 'table' ? 'table' : 'bars')
   const operators = new Loaded(context, 'operators', () => allOperators(client))
@@ -93,7 +96,7 @@ function operatorTable(operators: readonly Operator[], pager: Pager, context: Co
       { name: 'Operator', cell: ({ id }) => h('a', { href: link('operators', id ?? '') }, id) },
       { name: 'Kind', cell: ({ kind }) => kind },
       { name: 'Target', cell: operatorSubject },
-      { name: 'State', cell: ({ state }) => operatorState(state) },
+      { name: 'State', cell: operatorState },
       { name: 'Steps', cell: ({ steps }) => stepMarks(steps) },
       { name: 'Reason', cell: ({ reason, error }) => visible(error ?? reason) },
       { name: 'Started', cell: ({ createdAt }) => timestampNode(createdAt, nowMs) },
@@ -147,9 +150,13 @@ export function openOperator(context: Context, route: Route): Page {
     () => context.client.json<Operator>(`admin/operators/${encodeURIComponent(route.item)}`),
     () => context.responses.find<Operator>('operators', ({ id }) => id === route.item),
   )
+  const split = new SplitResult(context.client)
   return {
     title: `Operator ${route.item}`,
-    refresh: () => operator.load(),
+    refresh: async () => {
+      await operator.load()
+      if (operator.value !== undefined) await split.load(operator.value)
+    },
     render: () =>
       isUnknown(operator)
         ? unknownItem(
@@ -161,14 +168,15 @@ export function openOperator(context: Context, route: Route): Page {
             heading(
               `Operator ${visible(route.item)}`,
               operator.value?.state === 'running' &&
+                operator.value.endsAs === undefined &&
                 button('Cancel …', () => operator.value !== undefined && act(context, cancelAction(operator.value))),
             ),
-            shown(operator, (found) => operatorCards(found, context)),
+            shown(operator, (found) => operatorCards(found, split, context)),
           ],
   }
 }
 
-function operatorCards(operator: Operator, context: Context): Child {
+function operatorCards(operator: Operator, split: SplitResult, context: Context): Child {
   const nowMs = context.world.nowMs()
   return [
     card(
@@ -176,12 +184,13 @@ function operatorCards(operator: Operator, context: Context): Child {
       facts(
         ['Kind', operator.kind],
         ['Target', operatorSubject(operator)],
-        ['State', operatorState(operator.state)],
+        ['State', operatorState(operator)],
         ['Reason', visible(operator.reason)],
         ['Started', timestampNode(operator.createdAt, nowMs)],
         ['Ended', operator.endedAt === null ? 'not yet' : timestampNode(operator.endedAt, nowMs)],
       ),
       operatorError(operator),
+      split.render(operator),
     ),
     card('Steps', stepBars(operator, nowMs), operatorWait(operator)),
   ]
@@ -197,11 +206,17 @@ function rebalanceAction(): Action {
   }
 }
 
+/** The operator of a store only tracks the operators that move its leaders and replicas, which are not cancelled. */
+function cancellationText({ kind, store = '' }: Operator): string {
+  if (kind !== 'decommission' && kind !== 'drain') return 'Completed steps are rolled back where possible.'
+  return `Returns store ${visible(store)} to service. ${MOVES_FINISH}`
+}
+
 function cancelAction(operator: Operator): Action {
   const id = operator.id ?? ''
   return {
     title: `Cancel operator ${id}`,
-    about: 'Completed steps are rolled back where possible.',
+    about: cancellationText(operator),
     verb: 'Cancel operator',
     isDangerous: true,
     plan: () => ({
@@ -315,11 +330,11 @@ function row(operator: Operator, whole: Span, place: Place, nowMs: number): Virt
     ),
     h(
       'span.outcome-words',
-      operatorState(operator.state),
+      operatorState(operator),
       h('span.muted', ` ${durationText(own.toMs - own.fromMs)}`),
       h('span.muted.last', timestampNode(operator.endedAt ?? operator.createdAt, nowMs)),
     ),
-    isOpen && h('div.closer', closer(operator, nowMs)),
+    isOpen && h('div.closer', { mounted: scrollIntoSight }, closer(operator, nowMs)),
   )
 }
 

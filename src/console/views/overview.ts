@@ -13,6 +13,7 @@ import { sparkline } from '../parts/charts/sparkline.ts'
 import { strip } from '../parts/charts/strip.ts'
 import { recentActivity } from '../parts/cluster/activity.ts'
 import { activityList } from '../parts/cluster/events.ts'
+import { groupFindings } from '../parts/cluster/findings.ts'
 import { diskText, lastSize, total, totalText, upOrSilent } from '../parts/cluster/known.ts'
 import { movementCard } from '../parts/cluster/movements.ts'
 import { operatorList } from '../parts/cluster/operators.ts'
@@ -211,20 +212,23 @@ class Overview implements Page {
 function statusSummary(status: Status, ageSeconds: number | undefined): VirtualNode {
   const { shards, operators, placement } = status
   const [tone, words] = clusterState(status, ageSeconds)
+  const findings = groupFindings(status.findings ?? [])
+  const first = findings.find(({ severity }) => severity !== 'info')
+  const headline = first === undefined ? status.health.replace(/^\w+(?=:)/, words) : `${words}: ${first.message}`
   return h(
     'div.sentence',
     { class: tone, role: 'status' },
     h('span.dot', { class: tone }),
     h(
       'div',
-      h('p', h('b', visible(status.health).replace(/^\w+(?=:)/, words), '.')),
+      h('p', h('b', visible(headline), '.')),
       status.next !== null && h('p.next', withCommands(status.next)),
-      (status.findings ?? []).map(({ severity, code, message, advice }) =>
+      findings.map(({ severity, code, message, advice }) =>
         h(
           'p.finding',
           h('code', visible(code)),
-          ` ${severity}: ${visible(message)}. `,
-          advice !== status.next && withCommands(advice),
+          code === first?.code ? ` ${severity}: see above. ` : ` ${severity}: ${visible(message)}. `,
+          withCommands(advice.filter((each) => each !== status.next).join(' ')),
         ),
       ),
       status.tolerance !== undefined && h('p', `The cluster ${visible(status.tolerance.summary)}.`),

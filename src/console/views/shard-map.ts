@@ -16,7 +16,7 @@ import { Pager } from '../parts/pager.ts'
 import { type Column, Sorting, table } from '../parts/table.ts'
 
 export function openShardMap(context: Context, route: Route): Page {
-  return new ShardMapPage(context, new Place(route, context.rename))
+  return new ShardMapPage(context, new Place(route, context))
 }
 
 class ShardMapPage implements Page {
@@ -93,7 +93,7 @@ class ShardMapPage implements Page {
       {
         onsubmit: (event: Event) => {
           event.preventDefault()
-          this.#place.set({ key: this.#key })
+          this.#place.go({ key: this.#key })
           void this.#lookup.load()
         },
       },

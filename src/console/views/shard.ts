@@ -52,7 +52,7 @@ class ShardPage implements Page {
   readonly title: string
   readonly #context: Context
   readonly #id: string
-  readonly #shard
+  readonly #shard: Loaded<Shard>
   readonly #shards
   readonly #stores
   readonly #operators
@@ -71,7 +71,12 @@ class ShardPage implements Page {
     this.#shard = new Loaded(
       context,
       `shard ${id}`,
-      () => client.json<Shard>(`admin/shards/${name}`),
+      () =>
+        client.json<Shard>(`admin/shards/${name}`).catch(async (error: unknown) => {
+          // A merge is not an error, so the shard is reported as missing only together with its successor.
+          if (isMissing(error)) await Promise.all([this.#operators.reload(), this.#events.reload()])
+          throw error
+        }),
       () => context.responses.find<Shard>('shards', (shard) => String(shard.id) === id),
     )
     this.#shards = new Loaded(context, 'shards', () => allShards(client))
@@ -81,7 +86,13 @@ class ShardPage implements Page {
       lastEvents(client, { group: id, type: HISTORY_TYPES, limit: '50' }),
     )
     this.#decisions = new Loaded(context, `reasons shard ${id}`, async () => {
-      return (await client.json<{ decisions: readonly Decision[] }>(`admin/explain?shard=${name}`)).decisions
+      try {
+        return (await client.json<{ decisions: readonly Decision[] }>(`admin/explain?shard=${name}`)).decisions
+      } catch (error) {
+        // The placement driver learns of a merge before the gateway does.
+        if (isMissing(error)) return []
+        throw error
+      }
     })
     this.#replicas = new Loaded(context, `replicas ${id}`, () => loadReplicas(client, this.#shard.value))
   }
@@ -95,7 +106,7 @@ class ShardPage implements Page {
     // Shard ids are not reused. An unknown shard may be one that this gateway has yet to hear of.
     if (this.#successor !== undefined) return
     if (isUnknown(this.#shard)) {
-      await Promise.all([this.#shard.load(), this.#operators.load(), this.#events.load()])
+      await this.#shard.load()
       return
     }
     await Promise.all([
@@ -231,6 +242,10 @@ class ShardPage implements Page {
     const position = ordered.findIndex(({ id }) => id === shard.id)
     return [ordered[position + 1], ordered[position - 1]].filter((each) => each !== undefined)
   }
+}
+
+function isMissing(error: unknown): boolean {
+  return error instanceof Failure && error.status === 404
 }
 
 const STATE_TONES: Readonly<Record<string, string>> = { replicate: 'good', probe: 'warn', snapshot: 'busy' }

@@ -17,6 +17,7 @@ import { decisionList } from '../parts/cluster/decisions.ts'
 import { diskText, known, shardSize, storeBytes } from '../parts/cluster/known.ts'
 import { labelsText, readLabels } from '../parts/cluster/labels.ts'
 import { entriesBehind, lagBar, lagCell, lagScale, SCALE_CAPTION } from '../parts/cluster/lag.ts'
+import { MOVES_FINISH } from '../parts/cluster/operators.ts'
 import {
   button,
   card,
@@ -39,7 +40,7 @@ import { table } from '../parts/table.ts'
 const ABOUT: Readonly<Record<Change, string>> = {
   drain: 'Moves all leaders off the store and keeps its replicas. Use this before a restart or maintenance.',
   decommission: 'Moves all replicas to other stores and removes this store permanently.',
-  recommission: 'Returns the store to service, so that it can hold leaders and replicas again.',
+  recommission: `Returns the store to service, so that it can hold leaders and replicas again. ${MOVES_FINISH}`,
 }
 
 const VERBS: Readonly<Record<Change, string>> = {
@@ -69,7 +70,7 @@ class StorePage implements Page {
   constructor(context: Context, route: Route) {
     const id = route.item
     this.#context = context
-    this.#pager = new Pager(new Place(route, context.rename))
+    this.#pager = new Pager(new Place(route, context))
     this.#id = id
     this.title = `Store ${id}`
     const { client } = context
@@ -283,6 +284,7 @@ function storeChanges(store: Store): readonly Change[] {
     case 'down':
       return ['drain', 'decommission']
     case 'draining':
+      return ['recommission', 'decommission']
     case 'decommissioning':
       return ['recommission']
     case 'gone':

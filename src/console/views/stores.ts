@@ -27,7 +27,7 @@ const NETWORK_COLUMNS: readonly Column<NonNullable<Status['network']>[number]>[]
 export function openStores(context: Context, route: Route): Page {
   const stores = new Loaded(context, 'stores', () => allStores(context.client))
   const { status } = context
-  const sorting = new Sorting(new Place(route, context.rename), 'Store')
+  const sorting = new Sorting(new Place(route, context), 'Store')
   return {
     title: 'Stores',
     refresh: () => stores.load(),

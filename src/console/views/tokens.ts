@@ -10,6 +10,9 @@ import { clockSecond, rate } from '../parts/format.ts'
 import { visible } from '../parts/kv/keys.ts'
 import { type Column, table } from '../parts/table.ts'
 
+/** The gateway's limit is 1,000,000,000 seconds. */
+const DAYS_MAX = 11_574
+
 interface Changed extends Token {
   readonly token?: string
   readonly unreached: readonly string[]
@@ -21,7 +24,6 @@ export function openTokens(context: Context): Page {
     act(context, {
       ...action,
       result: (changed) => unreachedNotice(changed as Changed),
-      done: () => void tokens.load(),
     })
   const columns: readonly Column<Token>[] = [
     { name: 'Name', cell: ({ name }) => h('code', visible(name)) },
@@ -76,6 +78,8 @@ const CREATION: Action = {
 function planCreation({ name = '', role = '', prefix = '', limit = '', days = '' }: Values): Plan | string {
   if (name === '') return 'Enter a name.'
   if (!/^\d*$/.test(limit + days)) return 'The rate and the days must be whole numbers.'
+  if (days !== '' && (Number(days) < 1 || Number(days) > DAYS_MAX))
+    return `The days must be from 1 to ${DAYS_MAX}, or empty for a token that never expires.`
   const flags = Object.entries({ '--role': role, '--prefix': prefix, '--rate': limit, '--expires': days && `${days}d` })
   return {
     method: 'POST',

@@ -31,6 +31,40 @@ test('a watch of a busy prefix refreshes the page, but only after each cooldown'
   assert.equal(sent.filter(({ path }) => path.startsWith('kv?')).length, 4)
 })
 
+test('a broken stream ends the cooldown of a refresh that is still running', async (t) => {
+  const events = new TransformStream()
+  const { context, pass } = fakeConsole(t, () => new Response(events.readable))
+  const [starts, changes] = [[] as number[], [] as boolean[]]
+  const refresh = (): Promise<boolean> => {
+    starts.push(Date.now())
+    return delayed(3_000, {}).then(() => false)
+  }
+  const scheduler = new RefreshScheduler(context.client, context.world, refresh, (hasBroken) => changes.push(hasBroken))
+  scheduler.followEvents()
+  await pass(1_000)
+  await events.writable.close()
+  await pass(0)
+  assert.deepEqual(changes, [false, false, true])
+  await pass(2_500)
+  scheduler.stop()
+  assert.equal(starts.length, 2)
+})
+
+test('a page of large records is read again only on request', async (t) => {
+  const records = { items: [{ id: 'a', value: 'x'.repeat(2 ** 20) }], cursor: null }
+  const definition = { items: [{ value: '{"indexes":[]}' }] }
+  const { context, sent, pass } = fakeConsole(t, ({ path }) =>
+    path === 'collections/list' ? records : path.includes('definition') ? definition : EMPTY,
+  )
+  const reads = () => sent.filter(({ path }) => path === 'collections/list').length
+  const page = openData(context, routeOf('#/data?prefix=big/'))
+  for (let i = 0; i < 3; i++) await page.refresh()
+  assert.equal(reads(), 1)
+  click(page.render(), 'Refresh')
+  await pass(0)
+  assert.equal(reads(), 2)
+})
+
 test('a failed count keeps the previous one, and is resumed where it failed', async (t) => {
   const answers = [
     usage('a/', 1, 'x'),

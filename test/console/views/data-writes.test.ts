@@ -127,11 +127,13 @@ test('the command for a record has its whole request, takes the token from the e
   )
 })
 
-test('a refused duplicate names the other record', async (t) => {
-  const { context, confirm } = fakeConsole(t, () => Response.json({ details: { ids: ['ada'] } }, { status: 412 }))
-  act(context, createAction({ key: utf8Bytes('k'), owner: undefined }, { bytes: utf8Bytes('1') }))
-  await confirm()
-  assert.match(textIn(context.dialogs.render()), /details\.ids: ada/)
+test('a draft that turns out to be stored ends without a conflict', async (t) => {
+  const { panel, stored } = await openKey(t, 'users/id/a')
+  click(panel.render(), 'Edit')
+  type(panel.render(), 'New value', '2\n')
+  Object.assign(stored, { value: '2', revision: 8 })
+  await panel.refresh()
+  assert.deepEqual([panel.hasDraft, buttonsIn(panel.render()).includes('Edit')], [false, true])
 })
 
 test('a draft is encoded once for each change', () => {

@@ -8,6 +8,7 @@ import type { VirtualNode } from '../../../src/console/dom/node.ts'
 import { sparkline } from '../../../src/console/parts/charts/sparkline.ts'
 import { boundLabels } from '../../../src/console/parts/charts/strip.ts'
 import { recentActivity } from '../../../src/console/parts/cluster/activity.ts'
+import { groupFindings } from '../../../src/console/parts/cluster/findings.ts'
 import { totalText } from '../../../src/console/parts/cluster/known.ts'
 import { mergedInto } from '../../../src/console/parts/cluster/merges.ts'
 
@@ -65,6 +66,24 @@ test('the findings decide the word for the cluster, and a stale word has its age
   )
   assert.equal(wordOf(false, 'isolated', 'shard-leaderless'), 'Isolated')
   assert.deepEqual(clusterState({ ok: true, health: '' }, 12), ['idle', 'Healthy 12 s ago'])
+})
+
+test('a finding that several stores share is stated once', () => {
+  const finding = (code: 'disk-full' | 'slow-network', subject: string, message: string) =>
+    ({ code, subject, message, severity: 'warning', advice: `see ${code}` }) as const
+  const groups = groupFindings([
+    finding('disk-full', 's1', 's1: full'),
+    finding('slow-network', 's1', 'from s1'),
+    finding('disk-full', 's2', 's2: full'),
+    finding('disk-full', 's3', 's3: nearly full'),
+  ])
+  assert.deepEqual(
+    groups.map(({ message, advice }) => [message, ...advice]),
+    [
+      ['s1, s2: full; s3: nearly full', 'see disk-full'],
+      ['from s1', 'see slow-network'],
+    ],
+  )
 })
 
 test('a sparkline is interrupted where it has no samples, until the history supplies them', () => {

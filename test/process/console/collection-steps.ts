@@ -87,7 +87,7 @@ export function collectionSteps(story: Story): void {
     viewer().expectRefusal(412, '/collections/put')
     await page.getByLabel('Value').getByText('lovelace').waitFor()
     await editWord(page, 'lovelace', 'U07')
-    await (await confirm(page, 'Save')).getByText('PRECONDITION_FAILED').waitFor()
+    await (await confirm(page, 'Save')).getByRole('link', { name: 'open that record' }).waitFor()
     await picture(viewer(), 'record-refused')
     await page.keyboard.press('Escape')
     await answering(page, true, () => page.getByRole('button', { name: 'Discard' }).click())

@@ -119,6 +119,8 @@ export function editingSteps(story: Story): void {
     await press('All keys')()
     await page.getByRole('button', { name: 'fruit/7 ' }).waitFor()
     assert.equal(await editor.inputValue(), 'to get')
+    await page.getByRole('button', { name: /^fruit\/ / }).click()
+    await page.getByText('This key is not in the listed prefix').waitFor()
     await answering(page, true, leave)
     await page.getByRole('heading', { name: 'Events' }).waitFor()
     assert.equal(await stored('note/draft'), 'to ')

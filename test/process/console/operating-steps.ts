@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { hostname } from 'node:os'
+import { setTimeout } from 'node:timers/promises'
 import type { Locator } from 'playwright-core'
 import { poll } from '../../../tools/dev/cluster/poll.ts'
 import type { ShardView } from '../../../tools/dev/cluster/process-cluster.ts'
@@ -115,6 +116,38 @@ export function operatingSteps({ cluster, viewer, step, visit }: Story): void {
     forgive(viewer())
   })
 
+  step('names the key and the shard of a split, and shows its merge without an error', async ({ page }) => {
+    const before = await cluster().dataShards('s1')
+    const id = before.at(-1)?.id
+    await visit(viewer(), `shards/${id}`)
+    await page.getByRole('button', { name: 'Split …' }).click()
+    const dialog = page.getByRole('dialog')
+    await dialog.getByLabel('Where').selectOption('key')
+    await dialog.getByLabel('First key').fill('zebra')
+    await dialog.getByRole('button', { name: 'Split', exact: true }).click()
+    await dialog
+      .getByText(/^The split created shard \d+, which starts at the key zebra\.$/)
+      .getByRole('link')
+      .click()
+    await page.getByRole('table', { name: 'Members' }).getByText('leader').waitFor()
+    await page.locator('.facts').getByText('zebra').waitFor()
+
+    // The lists that name the successor are slower than the response that the shard is gone.
+    await page.route(/\/(?:admin\/operators|events\?group=.*)$/, (route) =>
+      setTimeout(700).then(() => route.continue()),
+    )
+    await page.evaluate(`globalThis.alerts = []
+      new MutationObserver(() => alerts.push(...[...document.querySelectorAll('main [role=alert]')].map((a) => a.textContent)))
+        .observe(document.body, { childList: true, subtree: true })`)
+    await page.getByRole('button', { name: 'Merge …' }).click()
+    await carryOut(dialog, 'Merge')
+    await page.getByText(`This shard was merged into shard ${id},`).waitFor()
+    assert.deepEqual(await page.evaluate('alerts'), [])
+    await page.unrouteAll({ behavior: 'wait' })
+    await visit(viewer(), 'stores')
+    forgive(viewer())
+  })
+
   step('cancels a waiting operator', async ({ page }) => {
     const { follower } = await choose()
     // The store is not evacuated while the `drain` scheduler is paused.
@@ -127,8 +160,16 @@ export function operatingSteps({ cluster, viewer, step, visit }: Story): void {
     await assertPlanned(dialog, `flotilla operator cancel ${operator.id}`)
     await picture(viewer(), 'cancel')
     assert.equal((await store(follower)).state, 'decommissioning')
+    await dialog.getByText('Moves that have already started will finish').waitFor()
+    // A refresh that is still waiting for the status must not delay the result.
+    const released = Promise.withResolvers<void>()
+    await page.route('**/admin/status', (route) => released.promise.then(() => route.continue()))
+    await page.waitForRequest('**/admin/status')
     await dialog.getByRole('button', { name: 'Cancel operator', exact: true }).click()
     await dialog.getByText('cancelled', { exact: true }).waitFor()
+    await page.locator('main .facts').getByText('cancelled', { exact: true }).waitFor({ timeout: 10_000 })
+    released.resolve()
+    await page.unrouteAll({ behavior: 'wait' })
     await closeOutcome(dialog)
     const ended = (await cluster().json('s1', `/admin/operators/${operator.id}`)) as { state: string }
     assert.equal(ended.state, 'cancelled')
@@ -214,8 +255,10 @@ export function operatingSteps({ cluster, viewer, step, visit }: Story): void {
     await picture(viewer(), 'settings-real')
   })
 
-  step('decommissions and forgets a store', async ({ page }) => {
+  step('decommissions and forgets a drained store', async ({ page }) => {
+    await post('/admin/stores/s4/drain', {})
     await visit(viewer(), 'stores/s4')
+    await page.locator('.facts').getByText('draining').waitFor()
     await page.getByRole('button', { name: 'Decommission …' }).click()
     const dialog = page.getByRole('dialog')
     await assertPlanned(dialog, 'flotilla store decommission s4')

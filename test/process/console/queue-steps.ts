@@ -76,8 +76,21 @@ export function queueSteps(story: Story): void {
     await page.route('**/queues/retry', (route) => mails.cancel('dead-2').then(() => route.continue()))
     const dialog = await confirm(page, 'Retry', row('dead-2'))
     await dialog.getByText('Nothing was changed').waitFor()
+    assert.equal(await dialog.getByText('Done.').count(), 0)
     await closeOutcome(dialog)
     await page.getByText('No jobs.').waitFor()
+    await page.unrouteAll({ behavior: 'wait' })
+  })
+
+  step('marks a schedule that is overdue for lack of a worker', async ({ page }) => {
+    await page.route('**/queues/schedules', async (route) => {
+      const [schedule] = (await (await route.fetch()).json()).schedules
+      const overdue = { ...schedule, schedule: 'late', nextAt: Date.now() - 60_000 }
+      await route.fulfill({ json: { schedules: [schedule, overdue], next: null } })
+    })
+    await visit(viewer(), ROUTE)
+    await page.getByRole('row', { name: /^late .* overdue waits for a worker/ }).waitFor()
+    assert.equal(await page.getByText('overdue').count(), 1)
     await page.unrouteAll({ behavior: 'wait' })
   })
 

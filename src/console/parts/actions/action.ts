@@ -2,13 +2,14 @@
  * The dialog for every modifying action. It shows a preview and the equivalent command line, runs the action after
  * confirmation, and then shows the result.
  */
-import { asFailure, type Failure } from '../../api/client.ts'
+import { asFailure, type Client, type Failure } from '../../api/client.ts'
 import type { Operator } from '../../api/shapes.ts'
 import type { Dialog } from '../../app/dialogs.ts'
 import type { Context } from '../../app/page.ts'
 import { mayWrite } from '../../app/rights.ts'
 import { type Child, h, type VirtualNode } from '../../dom/node.ts'
 import { operatorPreview, operatorProgress } from '../cluster/operators.ts'
+import { SplitResult } from '../cluster/split-result.ts'
 import { button, failureNotice } from '../components.ts'
 import { commandLine, curlLine, piped } from './command.ts'
 import { type Field, fieldNode, type Values } from './fields.ts'
@@ -42,6 +43,12 @@ export interface Action {
   isNothing?(response: unknown): boolean
   /** Renders a dry-run response. By default it is shown as operators. */
   preview?(response: unknown): Child
+  /** Renders a failure in the console's own words. Returns undefined to show the gateway's. */
+  explain?(failure: Failure): Child
+  /** Checks after a failure whether the change is stored nevertheless. `isUncertain` is set once a response was lost. */
+  isApplied?(client: Client, isUncertain: boolean): Promise<boolean>
+  /** Returns why a successful request changed nothing, if that is so. */
+  unchanged?(response: unknown): string | undefined
   /** Renders the response after the action succeeds. */
   result?(response: unknown): Child
   /** Returns a secret that only this response contains. The dialog stays open until the user has saved it. */
@@ -59,6 +66,8 @@ type Phase = 'asking' | 'doing' | 'following' | 'done'
 /** The debounce delay for previews. */
 const TYPING_MS = 250
 const FOLLOW_MS = 500
+/** How often to look for the new shards of a split in the map. */
+const SPLIT_LOOKUPS_MAX = 20
 
 class ActionDialog implements Dialog {
   readonly title: string
@@ -70,6 +79,10 @@ class ActionDialog implements Dialog {
   #failure: Failure | undefined
   #operator: Operator | undefined
   #response: unknown
+  readonly #split: SplitResult
+  #isUncertain = false
+  /** Set if the request failed, but its change was found to be stored. */
+  #isFoundApplied = false
   #secret: string | undefined
   #isSecretSaved = false
   #cancelWaiting: (() => void) | undefined
@@ -80,6 +93,7 @@ class ActionDialog implements Dialog {
     this.#context = context
     this.#action = action
     this.title = action.title
+    this.#split = new SplitResult(context.client)
     for (const { name, initial } of action.fields ?? []) this.#values[name] = initial
     void this.#try()
   }
@@ -135,16 +149,39 @@ class ActionDialog implements Dialog {
       if (isOperator(response) && response.id !== null) this.#follow(response)
       this.#action.done?.(response)
     } catch (error) {
-      this.#phase = 'asking'
-      this.#failure = asFailure(error)
+      await this.#fail(asFailure(error))
     }
+    this.#context.refreshNow()
     this.#context.redraw()
   }
 
+  async #fail(failure: Failure): Promise<void> {
+    this.#isUncertain ||= failure.isOutcomeUnknown
+    const check = this.#isUncertain || failure.status === 412 ? this.#action.isApplied : undefined
+    const isApplied = await check?.(this.#context.client, this.#isUncertain).catch(asFailure)
+    this.#isFoundApplied = isApplied === true
+    this.#phase = this.#isFoundApplied ? 'done' : 'asking'
+    if (this.#isFoundApplied) this.#action.done?.(undefined)
+    else this.#failure = failure
+  }
+
+  async #findSplit(operator: Operator, lookupsLeft = SPLIT_LOOKUPS_MAX): Promise<void> {
+    const requestNumber = this.#requestNumber
+    const isComplete = await this.#split.load(operator)
+    this.#context.redraw()
+    if (isComplete || lookupsLeft === 1 || requestNumber !== this.#requestNumber) return
+    this.#cancelWaiting = this.#context.world.after(FOLLOW_MS, () => void this.#findSplit(operator, lookupsLeft - 1))
+  }
+
   #follow(operator: Operator): void {
+    const wasFollowing = this.#phase === 'following'
     this.#operator = operator
     this.#phase = operator.state === 'running' ? 'following' : 'done'
-    if (this.#phase === 'done') return
+    if (this.#phase === 'done') {
+      if (wasFollowing) this.#context.refreshNow()
+      void this.#findSplit(operator)
+      return
+    }
     const requestNumber = this.#requestNumber
     this.#cancelWaiting = this.#context.world.after(FOLLOW_MS, () => {
       this.#context.client
@@ -180,7 +217,7 @@ class ActionDialog implements Dialog {
           fieldNode(field, this.#values, position === 0, (value) => this.#change(field.name, value)),
         ),
       h('div.would', h('h3', 'Preview'), this.#preview(missing)),
-      this.#failure !== undefined && failureNotice(this.#failure),
+      this.#failure !== undefined && (this.#action.explain?.(this.#failure) ?? failureNotice(this.#failure)),
       typeof plan !== 'string' && commandNode(plan, this.#context),
       h(
         'footer',
@@ -213,7 +250,7 @@ class ActionDialog implements Dialog {
   #outcome(): VirtualNode {
     return h(
       'div.outcome',
-      this.#operator === undefined ? h('p', { role: 'status' }, 'Done.') : operatorProgress(this.#operator),
+      this.#status(),
       this.#secret !== undefined && this.#secretNode(this.#secret),
       this.#action.result?.(this.#response),
       h(
@@ -225,6 +262,17 @@ class ActionDialog implements Dialog {
         ),
       ),
     )
+  }
+
+  #status(): Child {
+    if (this.#operator !== undefined) return [operatorProgress(this.#operator), this.#split.render(this.#operator)]
+    if (this.#isFoundApplied) {
+      const text = this.#isUncertain ? 'The response was lost, but the change is stored.' : 'This is already stored.'
+      return h('p', { role: 'status' }, text)
+    }
+    const reason = this.#action.unchanged?.(this.#response)
+    if (reason === undefined) return h('p', { role: 'status' }, 'Done.')
+    return h('p.notice.warn', { role: 'status' }, `Nothing was changed, because ${reason}.`)
   }
 
   #secretNode(secret: string): Child {

@@ -2,11 +2,15 @@
  * Actions on keys. Each is conditional, so that it cannot overwrite a concurrent write. A record is written through its
  * collection, which maintains the indexes. A raw write that could damage a collection or a queue must be chosen explicitly.
  */
+import type { Client, Failure } from '../../api/client.ts'
+import { fetchEntry } from '../../api/reads.ts'
+import { link } from '../../app/route.ts'
 import { type Child, h } from '../../dom/node.ts'
+import { collectionNode, pathOf, prefixOf } from '../collection/names.ts'
 import { recordBody } from '../collection/requests.ts'
 import { keyNode } from '../components.ts'
 import { bytes as size, span } from '../format.ts'
-import { keyPath, keyText, utf8Bytes, utf8Text, visible } from '../kv/keys.ts'
+import { compareKeys, documentBytes, keyPath, keyText, percentText, utf8Bytes, utf8Text, visible } from '../kv/keys.ts'
 import type { Owner, RecordName } from '../kv/owner.ts'
 import type { Action, Plan } from './action.ts'
 import { argumentOf, keyArgument, separated } from './command.ts'
@@ -60,6 +64,8 @@ export function saveAction(
     title: `Save the ${owner?.kind === 'record' ? 'record' : 'value'}`,
     about: ['Stores ', sourceNode(content), ' as ', targetNode(target), ', and keeps any TTL.'],
     verb: 'Save',
+    explain: (failure) => explanation(target, failure, changedNotice(target)),
+    isApplied: (client) => holds(client, target, content, revision),
     ...guarded(owner, plan),
     dryRun: () =>
       preview(
@@ -88,6 +94,8 @@ export function createAction(target: Target, content: Content, ttl?: number): Ac
     title: `Create the ${nounOf(target)}`,
     about: ['Stores ', sourceNode(content), ' as ', targetNode(target), '.'],
     verb: 'Create',
+    explain: (failure) => explanation(target, failure, existsNotice(target)),
+    isApplied: async (client, isUncertain) => isUncertain && (await holds(client, target, content)),
     ...guarded(owner, plan),
     dryRun: () =>
       preview(
@@ -107,6 +115,8 @@ export function deleteAction(target: Target, revision: number): Action {
     about: ['Deletes ', targetNode(target), '.'],
     verb: 'Delete',
     isDangerous: true,
+    explain: (failure) => explanation(target, failure, changedNotice(target)),
+    isApplied: async (client, isUncertain) => isUncertain && (await fetchEntry(client, percentText(key))) === undefined,
     ...guarded(
       owner,
       owner?.kind === 'record'
@@ -120,6 +130,61 @@ export function deleteAction(target: Target, revision: number): Action {
     ),
     dryRun: () => preview(target, `The ${nounOf(target)} will be deleted`, `it still has revision ${revision}`),
   }
+}
+
+/** Whether writing `written` results in `stored`. A record loses the white space around it. */
+export function isStoredAs(owner: Owner | undefined, written: Uint8Array, stored: Uint8Array): boolean {
+  return compareKeys(owner?.kind === 'record' ? utf8Bytes(utf8Text(written)?.trim() ?? '') : written, stored) === 0
+}
+
+async function holds(client: Client, { key, owner }: Target, { bytes }: Content, replaced?: number): Promise<boolean> {
+  const entry = await fetchEntry(client, percentText(key))
+  if (entry === undefined || entry.revision === replaced) return false
+  return isStoredAs(owner, bytes, documentBytes(entry.value ?? '', entry.encoding))
+}
+
+interface Problem {
+  readonly reason?: string
+  readonly details?: { readonly index?: string; readonly ids?: readonly string[] }
+}
+
+/** `unmet` is the notice for the failure of the write's own condition. */
+function explanation({ owner }: Target, { code, problem }: Failure, unmet: Child): Child {
+  if (code !== 'PRECONDITION_FAILED') return undefined
+  if (owner?.kind !== 'record') return unmet
+  const { reason, details: { index = '', ids: [holder] = [] } = {} } = problem as Problem
+  if (reason === 'record-exists' || (reason === undefined && 'revision' in problem)) return unmet
+  if (reason !== 'unique-violation' || holder === undefined) return undefined
+  const key = Uint8Array.from([...pathOf(owner), ...utf8Bytes(`/id/${holder}`)])
+  return refusalNotice(
+    ['The record ', keyNode(holder), ' already has this value in the unique index ', keyNode(index), '.'],
+    ['Cancel and enter another value, or ', openLink({ key, owner }, 'open that record'), ' and change it first.'],
+  )
+}
+
+function existsNotice(target: Target): Child {
+  const [noun, name] = target.owner?.kind === 'record' ? ['record', 'id'] : ['key', 'key']
+  return refusalNotice(`This ${noun} already exists.`, [
+    `Cancel and enter another ${name}, or `,
+    openLink(target, `open the existing ${noun}`),
+    ' and edit it.',
+  ])
+}
+
+function changedNotice(target: Target): Child {
+  return refusalNotice(
+    `This ${nounOf(target)} was changed or deleted after you opened it.`,
+    'Cancel to see its current value. Any draft of yours is kept, and you can then overwrite that value.',
+  )
+}
+
+function refusalNotice(reason: Child, remedy: Child): Child {
+  return h('div.notice.bad', { role: 'alert' }, h('p', h('b', reason), ' Nothing was written.'), h('p', remedy))
+}
+
+function openLink({ key, owner }: Target, text: string): Child {
+  const prefix = owner?.kind === 'record' ? prefixOf(owner) : utf8Text(key.subarray(0, key.lastIndexOf(0x2f) + 1))
+  return h('a', { href: link('data', '', { prefix, key: percentText(key) }) }, text)
 }
 
 function guarded(owner: Owner | undefined, plan: Plan | string): Pick<Action, 'fields' | 'plan'> {
@@ -165,7 +230,7 @@ function sourceNode({ name }: Content): Child {
 
 function targetNode({ key, owner }: Target): Child {
   if (owner?.kind !== 'record') return ['the key ', keyNode(key)]
-  return ['the record ', keyNode(owner.id), ' of the collection ', keyNode(owner.collection)]
+  return ['the record ', keyNode(owner.id), ' of ', collectionNode(owner)]
 }
 
 function putCommand(

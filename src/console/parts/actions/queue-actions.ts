@@ -1,5 +1,5 @@
 /** Actions on a queue and on its jobs. */
-import { type Child, h } from '../../dom/node.ts'
+import { h } from '../../dom/node.ts'
 import { keyNode } from '../components.ts'
 import type { Action } from './action.ts'
 import { separated } from './command.ts'
@@ -33,7 +33,8 @@ export function retryAction(queue: string, id: string): Action {
       command: ['queue', 'retry', `--id=${id}`, ...separated([queue])],
     }),
     dryRun: () => h('p', 'The job will be queued again, if it is still a dead letter.'),
-    result: (response) => (response as { count: number }).count === 0 && unchanged('is no longer a dead letter'),
+    unchanged: (response) =>
+      (response as { count: number }).count > 0 ? undefined : 'the job is no longer a dead letter',
   }
 }
 
@@ -51,10 +52,6 @@ export function removeAction(queue: string, id: string): Action {
     }),
     dryRun: () =>
       h('p', 'The job will be deleted in any state. A worker that is running it can no longer complete it.'),
-    result: (response) => !(response as { ok: boolean }).ok && unchanged('no longer exists'),
+    unchanged: (response) => ((response as { ok: boolean }).ok ? undefined : 'the job no longer exists'),
   }
-}
-
-function unchanged(reason: string): Child {
-  return h('p.notice.warn', `Nothing was changed, because the job ${reason}.`)
 }

@@ -7,6 +7,9 @@ import { span } from '../format.ts'
 import { visible } from '../kv/keys.ts'
 import { movementProgress } from './movements.ts'
 
+/** What becomes of the work of a drain or a decommission when its store returns to service. */
+export const MOVES_FINISH = 'Moves that have already started will finish, and none is undone.'
+
 export function operatorList(operators: readonly Operator[], nowMs: number): VirtualNode {
   if (operators.length === 0) return h('p.empty', 'No recent operators.')
   return h(
@@ -21,7 +24,7 @@ export function operatorList(operators: readonly Operator[], nowMs: number): Vir
           ' ',
           operatorSubject(operator),
         ),
-        operatorState(operator.state),
+        operatorState(operator),
         h('span.muted.what', visible(operator.error ?? operator.reason)),
         h('span.muted.last', timestampNode(operator.endedAt ?? operator.createdAt, nowMs)),
       ),
@@ -97,7 +100,7 @@ export function operatorProgress(operator: Operator): VirtualNode {
       'p',
       h('a', { href: link('operators', operator.id ?? '') }, `Operator ${operator.id}`),
       ' ',
-      operatorState(operator.state),
+      operatorState(operator),
     ),
     stepList(operator.steps),
     operatorWait(operator),

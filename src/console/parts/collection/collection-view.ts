@@ -1,149 +1,159 @@
-/** A collection on the Data page: its indexes with their state, and its records by id or by an index. */
-import { type Client, Failure } from '../../api/client.ts'
-import type { Entry } from '../../api/shapes.ts'
+/**
+ * A collection or a partition on the Data page: its indexes and totals, and its records or groups. A partitioned
+ * collection as a whole lists its partitions instead, each of which has a prefix of its own.
+ */
 import { Loaded } from '../../app/loaded.ts'
 import { type Child, h, type VirtualNode } from '../../dom/node.ts'
-import { badge, button, card, shown, textOf } from '../components.ts'
-import { plural } from '../format.ts'
-import { jsonProblem, sourcesOf } from '../kv/json-text.ts'
-import { keyText, percentText, utf8Bytes, visible } from '../kv/keys.ts'
-import { CursorPages, type Host, keyRows, type LinkQuery, type Listing } from '../kv/listing.ts'
-import { fetchDefinition } from '../kv/owner.ts'
-import { previewOf } from '../kv/value-text.ts'
-import { type Column, table } from '../table.ts'
-import { BOUNDS, listBody, queryOf, type RecordQuery, whereName } from './requests.ts'
-
-/** Each refresh reads the records of the page. */
-const PAGE_RECORDS = 25
+import { button, card, keyNode, shown, textOf } from '../components.ts'
+import { utf8Bytes, visible } from '../kv/keys.ts'
+import type { Host, LinkQuery, Listing } from '../kv/listing.ts'
+import { type Definition, definitionTables, type Index, loadDefinition, typeOf } from './definition.ts'
+import { type CollectionName, collectionNode, nameOf, prefixOf } from './names.ts'
+import { CollectionQuery } from './query.ts'
+import { BOUNDS, boundedField, queryOf, type RecordQuery, whereName } from './requests.ts'
+import { groupRows, partitionRows, type Rows, recordRows, withTotal } from './rows.ts'
 
 const BOUND_LABELS = { startsWith: 'starts with', from: 'from', to: 'before' } as const
-
-/** An index of the stored definition. */
-interface Index {
-  readonly name: string
-  readonly fields: readonly string[]
-  readonly unique: boolean
-  readonly multiEntry?: true
-  readonly ignoreCase?: true
-  readonly defaults?: object
-  readonly types?: object
-  /** A total is stored among the indexes, but cannot list records. */
-  readonly total?: object
-  readonly generation: string
-  readonly ready: boolean
-  /** The number of records that a build has passed. */
-  readonly done?: number | undefined
-}
-
-interface RecordPage {
-  readonly items: readonly { readonly id: string; readonly preview: string }[]
-  /** The ids of the records that are not JSON. */
-  readonly invalid: readonly string[]
-  readonly next: string | null
-}
-
-const COLUMNS: readonly Column<Index>[] = [
-  { name: 'Index', cell: ({ name }) => h('code', visible(name)) },
-  { name: 'Fields', cell: ({ fields }) => h('code', visible(fields.join(', '))) },
-  { name: 'Options', cell: optionsText },
-  {
-    name: 'State',
-    cell: ({ ready, done }) => [
-      ready ? badge('ready', 'good') : badge('not ready', 'warn'),
-      !ready && h('span.muted', done === undefined ? ' needs a build' : ` ${plural(done, 'record')} indexed`),
-    ],
-  },
-]
+const PARTITION_BYTES_MAX = 512
 
 export class CollectionView implements Listing {
   readonly #host: Host
-  readonly #name: string
-  readonly #indexes: Loaded<readonly Index[]>
-  /** The content of the form, which may differ from the query of the displayed records. */
+  readonly #name: CollectionName
+  readonly #definition: Loaded<Definition>
+  /** The content of the form, which may differ from the query of the displayed rows. */
   #typed: RecordQuery
+  #typedPartition = ''
   #query: RecordQuery
-  #pages: CursorPages<RecordPage>
+  /** Undefined until the definition has shown what to list. */
+  #rows: Rows | undefined
 
   constructor(host: Host) {
     const { context, prefix, query } = host
+    const path = prefix.slice(0, -1)
     this.#host = host
-    this.#name = prefix.slice(0, -1)
-    this.#indexes = new Loaded(context, `indexes ${prefix}`, () => readIndexes(context.client, this.#name))
+    this.#name = nameOf(utf8Bytes(path))
+    this.#definition = new Loaded(context, `definition ${prefix}`, () => loadDefinition(context.client, path))
     this.#query = queryOf(query)
     this.#typed = this.#query
-    this.#pages = this.#pagesAt(query.get('pages'))
   }
 
   get place(): LinkQuery {
-    return { ...this.#query, pages: this.#pages.trail }
+    return { ...this.#query, pages: this.#rows?.trail() ?? this.#host.query.get('pages') ?? '' }
+  }
+
+  get hasPartitions(): boolean {
+    return this.#definition.value?.hasPartitions === true
   }
 
   async refresh(isAfterWrite?: boolean): Promise<void> {
-    await Promise.all([this.#indexes.load(), this.#pages.refresh(isAfterWrite)])
+    await Promise.all([this.#definition.load(), this.#rows?.refresh(isAfterWrite)])
+    if (this.#rows === undefined) await this.#list(this.#host.query.get('pages'))
   }
 
   summary(): Child {
+    const definition = this.#definition.value
     return card(
-      'Indexes',
-      shown(this.#indexes, (indexes) =>
-        table(COLUMNS, indexes, { label: 'Indexes', key: ({ name }) => name, empty: 'The collection has no indexes.' }),
-      ),
-      this.#form(this.#indexes.value ?? []),
+      definition?.indexes.some(({ total }) => total !== undefined) ? 'Indexes and totals' : 'Indexes',
+      definition?.partitionBy !== undefined && this.#partitioning(definition.partitionBy),
+      shown(this.#definition, definitionTables),
+      definition !== undefined && this.#form(definition),
     )
   }
 
   render(): Child {
-    const row = (id: string, preview: Child) => ({
-      key: utf8Bytes(`${this.#name}/id/${id}`),
-      name: keyText(utf8Bytes(id)),
-      preview,
-    })
-    return this.#pages.render(({ items, invalid }) => [
-      items.length + invalid.length === 0 && h('p.empty', 'No matching records.'),
-      keyRows(this.#host, [
-        ...items.map(({ id, preview }) => row(id, preview)),
-        ...invalid.map((id) => row(id, badge('not JSON', 'bad'))),
-      ]),
-    ])
+    if (this.#rows !== undefined) return this.#rows.render()
+    return this.#definition.failure && h('p.empty', 'The records cannot be listed without the definition.')
   }
 
-  #form(indexes: readonly Index[]): VirtualNode {
+  #partitioning(partitionBy: string): VirtualNode {
+    const about = ['partitioned by ', keyNode(partitionBy), '.']
+    if (!this.hasPartitions) {
+      const all = button('All partitions', () => this.#open(undefined))
+      return h('div.row.titled', h('p.told', 'This is ', collectionNode(this.#name), ', which is ', about), all)
+    }
+    const isValid = (): boolean => utf8Bytes(this.#typedPartition).length <= PARTITION_BYTES_MAX
+    const onsubmit = (event: Event): void => {
+      event.preventDefault()
+      if (this.#typedPartition !== '' && isValid()) this.#open(this.#typedPartition)
+    }
+    const oninput = (event: Event): void => {
+      this.#typedPartition = textOf(event)
+    }
+    return h(
+      'div.row.titled',
+      h('p.told', 'The collection is ', about),
+      h(
+        'form.search',
+        { onsubmit },
+        h('input', {
+          type: 'text',
+          placeholder: 'Partition …',
+          'aria-label': 'Partition',
+          value: this.#typedPartition,
+          oninput,
+        }),
+        h('button', { type: 'submit' }, 'Open'),
+        !isValid() && h('span.muted', `A name must be at most ${PARTITION_BYTES_MAX} bytes.`),
+      ),
+    )
+  }
+
+  /** Goes to a partition, or to all of them. A query of a total applies to both. */
+  #open(partition: string | undefined): void {
+    const query = this.#indexOf(this.#query)?.total === undefined ? {} : this.#query
+    this.#host.browse(prefixOf({ collection: this.#name.collection, partition }) ?? '', query)
+  }
+
+  #indexOf({ index }: RecordQuery): Index | undefined {
+    return this.#definition.value?.indexes.find(({ name }) => name === index)
+  }
+
+  #form({ indexes, hasPartitions }: Definition): Child {
+    // There is no order across partitions.
+    const offered = indexes.filter(({ total }) => !hasPartitions || total !== undefined)
+    if (hasPartitions && offered.length === 0) return null
     const chosen = this.#typed.index ?? ''
-    const fields = indexes.find(({ name }) => name === chosen)?.fields ?? []
-    const bounded = chosen === '' ? 'id' : this.#boundedField(fields)
+    const index = this.#indexOf(this.#typed)
+    const bounded = index ? boundedField(index, this.#typed) : hasPartitions ? undefined : 'id'
     const select = h(
       'select',
       { value: chosen, 'aria-label': 'Query by', onchange: (event: Event) => this.#run({ index: textOf(event) }) },
-      h('option', { value: '' }, 'id'),
-      indexes.map(({ name, ready }) => h('option', { key: name, value: name, disabled: !ready }, `index ${name}`)),
+      h('option', { value: '' }, hasPartitions ? 'no total' : 'id'),
+      offered.map(({ name, ready, total }) =>
+        h('option', { key: name, value: name, disabled: !ready }, `${total ? 'total' : 'index'} ${visible(name)}`),
+      ),
     )
     const onsubmit = (event: Event): void => {
       event.preventDefault()
       // The input may have changed since this frame.
-      const isFixed = fields.length > 0 && this.#boundedField(fields) === undefined
+      const isFixed = index !== undefined && boundedField(index, this.#typed) === undefined
       this.#run(isFixed ? { ...this.#typed, startsWith: '', from: '', to: '' } : this.#typed)
     }
+    const hint = (field: string) => (index && typeOf(index, field) === 'time' ? '2027-01-31T00:00:00Z' : undefined)
+    const bounds = BOUNDS.filter((bound) => bound !== 'startsWith' || hint(bounded ?? '') === undefined)
+    const fields = index?.fields ?? []
     return h(
       'form.query',
       { onsubmit, 'aria-label': 'Query' },
       h('label.field', h('span', 'Query by'), select),
-      fields.map((field) => this.#input(whereName(field), `${field} equals`)),
-      bounded !== undefined && BOUNDS.map((bound) => this.#input(bound, `${bounded} ${BOUND_LABELS[bound]}`)),
-      h(
-        'div.row',
-        h('button', { type: 'submit' }, 'Find'),
-        button('Clear', () => this.#run({ index: chosen })),
-      ),
-      chosen !== '' && h('p.muted', '42 is a number and true is a boolean. For such a string, type "42".'),
+      fields.map((field) => this.#input(whereName(field), `${field} equals`, hint(field))),
+      bounded !== undefined &&
+        bounds.map((bound) => this.#input(bound, `${bounded} ${BOUND_LABELS[bound]}`, hint(bounded))),
+      (fields.length > 0 || bounded !== undefined) &&
+        h(
+          'div.row',
+          h('button', { type: 'submit' }, 'Find'),
+          button('Clear', () => this.#run({ index: chosen })),
+        ),
+      index?.fields.some((field) => typeOf(index, field) === undefined) &&
+        h(
+          'p.muted',
+          'The type of a field decides how 42 or true is read. If it has several, type "42" for the string.',
+        ),
     )
   }
 
-  /** Bounds apply to the first field without a value. */
-  #boundedField(fields: readonly string[]): string | undefined {
-    return fields.find((field) => !this.#typed[whereName(field)])
-  }
-
-  #input(name: string, label: string): VirtualNode {
+  #input(name: string, label: string, placeholder: string | undefined): VirtualNode {
     return h(
       'label.field',
       { key: name },
@@ -152,6 +162,7 @@ export class CollectionView implements Listing {
         type: 'text',
         autocomplete: 'off',
         spellcheck: 'false',
+        placeholder,
         value: this.#typed[name] ?? '',
         oninput: (event: Event) => {
           this.#typed = { ...this.#typed, [name]: textOf(event) }
@@ -163,69 +174,23 @@ export class CollectionView implements Listing {
   #run(query: RecordQuery): void {
     this.#typed = query
     this.#query = query
-    this.#pages = this.#pagesAt(null)
+    void this.#list(null)
     this.#host.moved()
-    void this.#pages.refresh()
   }
 
-  #pagesAt(trail: string | null): CursorPages<RecordPage> {
-    const { context, isReversed: reverse } = this.#host
-    const query = this.#query
-    const bodyOf = (cursor?: string): string =>
-      listBody(query, { collection: this.#name, limit: PAGE_RECORDS, onInvalid: 'skip', reverse, cursor })
-    const read = (cursor?: string) => readRecords(context.client, bodyOf(cursor))
-    return new CursorPages(this.#host, { name: bodyOf(), read }, trail)
+  async #list(trail: string | null): Promise<void> {
+    if (this.#definition.value === undefined) return
+    this.#rows = this.#rowsAt(trail)
+    await this.#rows.refresh()
   }
-}
 
-async function readRecords(client: Client, body: string): Promise<RecordPage> {
-  const response = sourcesOf(
-    await client.text('collections/list', { method: 'POST', bytes: utf8Bytes(body), isRead: true }),
-  )
-  const items = [...sourcesOf(response.get('items') ?? '[]').values()].map(sourcesOf).map((item) => ({
-    id: JSON.parse(item.get('id') ?? '""') as string,
-    preview: previewOf(item.get('value') ?? ''),
-  }))
-  return {
-    items,
-    invalid: JSON.parse(response.get('invalid') ?? '[]') as string[],
-    next: JSON.parse(response.get('cursor') ?? 'null') as string | null,
+  #rowsAt(trail: string | null): Rows {
+    const [host, hasPartitions, index] = [this.#host, this.hasPartitions, this.#indexOf(this.#query)]
+    const options = { name: this.#name, hasPartitions, index, query: this.#query, reverse: host.isReversed }
+    const source = { host, query: new CollectionQuery(host.context.client, options), trail }
+    const partitions = () => partitionRows(source, (partition) => this.#open(partition))
+    if (index?.total === undefined) return hasPartitions ? partitions() : recordRows(source)
+    if (hasPartitions) return withTotal(source, index, 'Total of all partitions', partitions())
+    return withTotal(source, index, 'Total of the matching groups', groupRows(source, index))
   }
-}
-
-async function readIndexes(client: Client, collection: string): Promise<readonly Index[]> {
-  const definition = await fetchDefinition(client, utf8Bytes(collection))
-  const stored = definition === undefined ? [] : memberOf(definition, 'indexes')
-  if (!Array.isArray(stored) || !stored.every(isIndex))
-    throw new Failure('the definition of the collection is malformed', 'INVALID_VALUE', 412)
-  const indexes = stored.filter(({ total }) => total === undefined)
-  if (indexes.every(({ ready }) => ready)) return indexes
-  const builds = `${collection}/_ix/build/`
-  const { items } = await client.json<{ items: Entry[] }>(`kv?prefix=${percentText(utf8Bytes(builds))}`)
-  return indexes.map((index) => {
-    const done = memberOf(items.find(({ key }) => key === `${builds}${index.name}/${index.generation}`)?.value, 'done')
-    return { ...index, done: typeof done === 'number' ? done : undefined }
-  })
-}
-
-/** Any client can overwrite the stored documents. */
-function memberOf(json = '', name: string): unknown {
-  return jsonProblem(json) === undefined ? (JSON.parse(json) as Record<string, unknown> | null)?.[name] : undefined
-}
-
-function isIndex(value: Partial<Index> | null): value is Index {
-  return (
-    typeof value?.name === 'string' && Array.isArray(value.fields) && value.fields.every((f) => typeof f === 'string')
-  )
-}
-
-function optionsText({ unique, multiEntry, ignoreCase, defaults, types }: Index): string {
-  const options = [
-    unique && 'unique',
-    multiEntry && 'multi-entry',
-    ignoreCase && 'ignores case',
-    defaults && `defaults ${JSON.stringify(defaults)}`,
-    types && `types ${JSON.stringify(types)}`,
-  ]
-  return visible(options.filter(Boolean).join(', '))
 }

@@ -2,6 +2,8 @@
 import { jsonProblem, objectOf } from '../kv/json-text.ts'
 import { base64Text, utf8Text } from '../kv/keys.ts'
 import type { RecordName } from '../kv/owner.ts'
+import { type Index, typeOf } from './definition.ts'
+import type { CollectionName } from './names.ts'
 
 export const BOUNDS = ['startsWith', 'from', 'to'] as const
 
@@ -19,32 +21,68 @@ export function queryOf(parameters: URLSearchParams): RecordQuery {
   return Object.fromEntries([...parameters].filter(([name]) => names.includes(name) || name.startsWith(WHERE)))
 }
 
-/** The body of `POST /collections/list`. `others` are its remaining fields. */
-export function listBody(query: RecordQuery, others: object): string {
-  const { index, startsWith, from, to } = query
+/** Bounds apply to the first field without a value. */
+export function boundedField({ fields }: Index, query: RecordQuery): string | undefined {
+  return fields.find((field) => !query[whereName(field)])
+}
+
+/** Returns whether the entries that `preceding` selects hold only strings in the field. */
+export type StringProbe = (field: string, preceding: RecordQuery) => Promise<boolean>
+
+/**
+ * Quotes the text that would be read as a number or a boolean, wherever the field holds strings. A declared type decides
+ * that, or else the entries.
+ */
+export async function withFieldTypes(
+  index: Index,
+  query: RecordQuery,
+  holdsStrings: StringProbe,
+): Promise<RecordQuery> {
+  const typed: Record<string, string> = { ...query }
+  const preceding: Record<string, string> = {}
+  for (const field of index.fields) {
+    const where = whereName(field)
+    const ambiguous = (query[where] ? [where] : ['from', 'to']).filter((name) => isLiteral(query[name] ?? ''))
+    const type = typeOf(index, field)
+    if (ambiguous.length > 0 && (type === undefined ? await holdsStrings(field, preceding) : type === 'string'))
+      for (const name of ambiguous) typed[name] = JSON.stringify(query[name])
+    if (!typed[where]) break
+    preceding[where] = typed[where]
+  }
+  return typed
+}
+
+/** The body of `list`, `groups` or `total`. `others` are its remaining fields, including the `index` or the `total`. */
+export function queryBody(query: RecordQuery, others: { readonly [name: string]: unknown }): string {
+  const { startsWith, from, to } = query
+  const isTotal = others.total !== undefined
   const where = Object.entries(query)
     .filter(([name, text]) => name.startsWith(WHERE) && text !== '')
-    .map(([name, text]) => [name.slice(WHERE.length), scalarOf(text)] as const)
+    .map(([name, text]) => [name.slice(WHERE.length), isTotal && text === 'null' ? text : scalarOf(text)] as const)
   // Ids are always strings.
-  const bound = (text?: string) => (text ? (index ? scalarOf(text) : stringOf(text)) : undefined)
+  const boundOf = isTotal || others.index !== undefined ? scalarOf : stringOf
   return objectOf([
     ...membersOf(others),
-    ['index', index ? JSON.stringify(index) : undefined],
     ['where', where.length > 0 ? objectOf(where) : undefined],
     ['startsWith', startsWith ? stringOf(startsWith) : undefined],
-    ['from', bound(from)],
-    ['to', bound(to)],
+    ['from', from ? boundOf(from) : undefined],
+    ['to', to ? boundOf(to) : undefined],
   ])
 }
 
+/** The fields with which each route names its collection. */
+export function targetOf({ collection, partition }: CollectionName): object {
+  const name = utf8Text(collection)
+  const encoded =
+    name === undefined ? { collection: base64Text(collection), keyEncoding: 'base64' } : { collection: name }
+  return { ...encoded, partition }
+}
+
 /** The body of a write. Returns undefined unless `value` is valid JSON by itself, or absent. */
-export function recordBody({ collection, id }: RecordName, options: object, value?: Uint8Array): string | undefined {
+export function recordBody(name: RecordName, options: object, value?: Uint8Array): string | undefined {
   const record = value && (utf8Text(value)?.trim() ?? '')
   if (record !== undefined && jsonProblem(record) !== undefined) return undefined
-  const name = utf8Text(collection)
-  const target =
-    name === undefined ? { collection: base64Text(collection), keyEncoding: 'base64' } : { collection: name }
-  return objectOf([...membersOf({ ...target, id, ...options }), ['value', record]])
+  return objectOf([...membersOf({ ...targetOf(name), id: name.id, ...options }), ['value', record]])
 }
 
 function membersOf(fields: object): [name: string, json: string | undefined][] {
@@ -53,7 +91,11 @@ function membersOf(fields: object): [name: string, json: string | undefined][] {
 
 /** A JSON number or boolean stands for itself, with all of its digits. */
 function scalarOf(text: string): string {
-  return /^(?:true|false|-?\d\S*)$/.test(text) && jsonProblem(text) === undefined ? text : stringOf(text)
+  return isLiteral(text) ? text : stringOf(text)
+}
+
+function isLiteral(text: string): boolean {
+  return /^(?:true|false|-?\d\S*)$/.test(text) && jsonProblem(text) === undefined
 }
 
 function stringOf(text: string): string {

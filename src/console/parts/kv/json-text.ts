@@ -15,6 +15,12 @@ export function jsonProblem(text: string): string | undefined {
   }
 }
 
+/** Returns one member of a document that any client can overwrite, or undefined if it is not valid JSON. */
+export function memberOf(json: string | undefined, name: string): unknown {
+  if (json === undefined || jsonProblem(json) !== undefined) return undefined
+  return (JSON.parse(json) as Record<string, unknown> | null)?.[name]
+}
+
 /** Changes only the white space between the tokens of valid JSON. Stops once the result exceeds `charsMax`. */
 export function indented(json: string, charsMax: number): string {
   let text = ''

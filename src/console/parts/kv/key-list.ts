@@ -1,5 +1,5 @@
-/** The raw keys of a prefix, with previews. Values can be large, so a refresh reads them only if the page has changed. */
-import { type Client, whole } from '../../api/client.ts'
+/** The raw keys of a prefix, with previews. Values can be large, so each revision is read once. */
+import { asFailure, type Client, whole } from '../../api/client.ts'
 import { readData, type Staleness } from '../../api/reads.ts'
 import type { Entry } from '../../api/shapes.ts'
 import { type Child, h } from '../../dom/node.ts'
@@ -9,9 +9,19 @@ import { CursorPages, type Host, keyRows, type LinkQuery, type Listing } from '.
 import { previewOf } from './value-text.ts'
 
 const PAGE_KEYS = 50
+/** Reading a known value of this length again costs less than the request that would skip it. */
+const SMALL_CHARS = 4_096
+/** The list waits this long for its previews. Later ones appear as they arrive. */
+const PREVIEW_WAIT_MS = 300
+
+interface Preview {
+  readonly revision: number
+  readonly text: string
+  readonly isSmall: boolean
+}
 
 interface KeyPage {
-  readonly items: readonly (Entry & { readonly preview?: string | undefined })[]
+  readonly items: readonly Entry[]
   readonly next: string | null
   readonly old: Staleness | undefined
 }
@@ -19,7 +29,11 @@ interface KeyPage {
 export class KeyList implements Listing {
   readonly #host: Host
   readonly #pages: CursorPages<KeyPage>
-  #previews = new Map<string, string>()
+  /** By percent-encoded key. */
+  #previews = new Map<string, Preview>()
+  /** The keys of the latest page, in ascending order. */
+  #listed: readonly Entry[] = []
+  #loading: Promise<void> | undefined
 
   constructor(host: Host) {
     this.#host = host
@@ -48,8 +62,9 @@ export class KeyList implements Listing {
       items.length === 0 && h('p.empty', 'No matching keys.'),
       keyRows(
         this.#host,
-        items.map(({ key, keyEncoding, revision, preview }) => {
+        items.map(({ key, keyEncoding, revision }) => {
           const bytes = documentBytes(key, keyEncoding)
+          const preview = this.#previews.get(percentText(bytes))?.text
           return { key: bytes, name: keyText(bytes), preview, title: `Revision ${revision}` }
         }),
       ),
@@ -59,18 +74,53 @@ export class KeyList implements Listing {
   async #read(path: string): Promise<KeyPage> {
     const page = await readKeyPage(this.#host.context.client, path)
     // Previews are optional. Skip them during an outage, and try again at the next refresh after a failure.
-    if (page.old === undefined && !page.items.every((item) => this.#previews.has(versionOf(item))))
-      await this.#loadPreviews(page.items).catch(() => {})
-    return { ...page, items: page.items.map((item) => ({ ...item, preview: this.#previews.get(versionOf(item)) })) }
+    if (page.old !== undefined) return page
+    this.#listed = page.items.toSorted((one, other) => compareKeys(keyOf(one), keyOf(other)))
+    this.#loading ??= this.#loadPreviews()
+      .catch((error: unknown) => void asFailure(error))
+      .finally(() => {
+        this.#loading = undefined
+      })
+    const waited = new Promise<void>((resolve) => this.#host.context.world.after(PREVIEW_WAIT_MS, resolve))
+    await Promise.race([this.#loading, waited])
+    return page
   }
 
-  async #loadPreviews(items: readonly Entry[]): Promise<void> {
-    const keys = items.map(({ key, keyEncoding }) => documentBytes(key, keyEncoding)).sort(compareKeys)
-    const [first, last] = [keys[0], keys.at(-1)]
-    if (first === undefined || last === undefined) return
-    const path = `kv?start=${percentText(first)}&end=${percentText(last)}%00`
-    const page = await readKeyPage(this.#host.context.client, path)
-    this.#previews = new Map(page.items.map((item) => [versionOf(item), previewOf(item.value ?? '', item.encoding)]))
+  /** A response ends after about 4 MiB, so a page can take several. */
+  async #loadPreviews(): Promise<void> {
+    const { client, redraw } = this.#host.context
+    // A value that changes or is deleted meanwhile waits for the next refresh.
+    const asked = new Set<string>()
+    for (let run = this.#nextRun(asked); run.length > 0; run = this.#nextRun(asked)) {
+      const page = await readKeyPage(client, `kv?start=${run[0]}&end=${run.at(-1)}%00`)
+      for (const item of page.items) {
+        const { value = '', encoding, revision } = item
+        this.#previews.set(idOf(item), {
+          revision,
+          text: previewOf(value, encoding),
+          isSmall: value.length <= SMALL_CHARS,
+        })
+      }
+      const answered = page.next === null ? run : [...run.slice(0, 1), ...page.items.map(idOf)]
+      for (const id of answered) asked.add(id)
+      redraw()
+    }
+    const listed = new Set(this.#listed.map(idOf))
+    // The previous page stays on display until this one replaces it.
+    if (this.#previews.size > 2 * PAGE_KEYS)
+      this.#previews = new Map([...this.#previews].filter(([id]) => listed.has(id)))
+  }
+
+  /** The first keys that lack a current preview, up to the next large value that has one. */
+  #nextRun(asked: ReadonlySet<string>): string[] {
+    const run: string[] = []
+    for (const item of this.#listed) {
+      const id = idOf(item)
+      const known = this.#previews.get(id)
+      if (known?.revision !== item.revision && !asked.has(id)) run.push(id)
+      else if (run.length > 0 && known?.isSmall === false) break
+    }
+    return run
   }
 }
 
@@ -79,6 +129,10 @@ async function readKeyPage(client: Client, path: string): Promise<KeyPage> {
   return { ...(await whole(answer.json() as Promise<Omit<KeyPage, 'old'>>)), old }
 }
 
-function versionOf({ key, keyEncoding, revision }: Entry): string {
-  return JSON.stringify([key, keyEncoding, revision])
+function keyOf({ key, keyEncoding }: Entry): Uint8Array {
+  return documentBytes(key, keyEncoding)
+}
+
+function idOf(entry: Entry): string {
+  return percentText(keyOf(entry))
 }

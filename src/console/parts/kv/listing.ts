@@ -10,13 +10,20 @@ import { Loaded } from '../../app/loaded.ts'
 import type { Context } from '../../app/page.ts'
 import { type Child, h, type VirtualNode } from '../../dom/node.ts'
 import { button, shown } from '../components.ts'
+import { bytes } from '../format.ts'
+import { type SelectedRow, scrollToTopOfList } from '../scrolling.ts'
 import { percentText } from './keys.ts'
+
+/** A page with more than this is read again only after a write, or on request. */
+const POLLED_CHARS_MAX = 1024 * 1024
 
 /** Parameters of the page's link. */
 export type LinkQuery = Readonly<Record<string, string>>
 
 export interface Listing {
   readonly place: LinkQuery
+  /** True while it lists partitions, which have no order and are created by their first record. */
+  readonly hasPartitions?: boolean
   /** With `isAfterWrite`, the result is that of a request that started after the call. */
   refresh(isAfterWrite?: boolean): Promise<void>
   /** The cards above the list. */
@@ -33,6 +40,9 @@ export interface Host {
   readonly query: URLSearchParams
   selected(): Uint8Array | undefined
   select(key: Uint8Array): void
+  readonly selectedRow: SelectedRow
+  /** Lists another prefix. */
+  browse(prefix: string, query: LinkQuery): void
   /** Reports a change of `place`. */
   moved(): void
   /** Reports that the user has changed data. */
@@ -45,12 +55,18 @@ export interface PageSource<Page> {
   read(cursor: string | undefined): Promise<Page>
 }
 
+interface Listed {
+  readonly next: string | null
+  /** The length of the values that each read of the page transfers. */
+  readonly valueChars?: number
+}
+
 interface Position<Page> {
   readonly cursors: readonly string[]
   readonly loaded: Loaded<Page>
 }
 
-export class CursorPages<Page extends { readonly next: string | null }> {
+export class CursorPages<Page extends Listed> {
   readonly #host: Host
   readonly #source: PageSource<Page>
   #wanted: Position<Page>
@@ -69,7 +85,8 @@ export class CursorPages<Page extends { readonly next: string | null }> {
   }
 
   refresh(isAfterWrite = false): Promise<void> {
-    return reload(this.#wanted.loaded, isAfterWrite)
+    const { loaded } = this.#wanted
+    return isLarge(loaded) && !isAfterWrite ? Promise.resolve() : reload(loaded, isAfterWrite)
   }
 
   render(rows: (page: Page) => Child): Child {
@@ -77,8 +94,20 @@ export class CursorPages<Page extends { readonly next: string | null }> {
     const position = value === undefined && failure === undefined ? (this.#left ?? this.#wanted) : this.#wanted
     const { cursors, loaded } = position
     const next = loaded.value?.next ?? null
-    const turn = (to: readonly string[]) => () => this.#turn(position, to)
+    const turn = (to: readonly string[]) => (event: Event) => {
+      this.#turn(position, to)
+      scrollToTopOfList(event)
+    }
     return [
+      isLarge(loaded) &&
+        h(
+          'div.row.titled',
+          h(
+            'p.muted',
+            `This page has ${bytes(loaded.value?.valueChars ?? 0)} of values, so it is not updated by itself.`,
+          ),
+          button('Refresh', () => void loaded.load()),
+        ),
       shown(loaded, rows),
       (cursors.length > 0 || next !== null) &&
         h(
@@ -110,10 +139,13 @@ export class CursorPages<Page extends { readonly next: string | null }> {
   }
 }
 
-/** After a write, loads twice, because the first call may join a request that started before it. */
-export async function reload(loaded: Loaded<unknown>, isAfterWrite: boolean): Promise<void> {
-  await loaded.load()
-  if (isAfterWrite) await loaded.load()
+function isLarge<Page extends Listed>({ value, isOwn, failure }: Loaded<Page>): boolean {
+  return isOwn && failure === undefined && (value?.valueChars ?? 0) > POLLED_CHARS_MAX
+}
+
+/** After a write, a pending request may have read too early. */
+export function reload(loaded: Loaded<unknown>, isAfterWrite: boolean): Promise<void> {
+  return isAfterWrite ? loaded.reload() : loaded.load()
 }
 
 export interface Row {
@@ -133,7 +165,7 @@ export function keyRows(host: Host, rows: readonly Row[]): VirtualNode {
       const content = [h('code', name), h('span.muted.preview', preview)]
       return h(
         'li',
-        { key: id },
+        { key: id, ...(id === selected && { drawn: host.selectedRow.drawn }) },
         button(content, () => host.select(key), { title, 'aria-pressed': String(id === selected) }),
       )
     }),

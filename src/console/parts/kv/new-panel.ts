@@ -2,6 +2,7 @@
 import type { Context } from '../../app/page.ts'
 import { type Child, h } from '../../dom/node.ts'
 import { createAction } from '../actions/key-actions.ts'
+import { collectionNode, nameOf } from '../collection/names.ts'
 import { button } from '../components.ts'
 import { Draft, textArea } from './draft.ts'
 import { ExactText } from './exact-text.ts'
@@ -42,14 +43,14 @@ export class NewPanel implements Panel {
   }
 
   render(): Child {
-    const { isRecord, cancelled } = this.#options
+    const { prefix, isRecord, cancelled } = this.#options
     const label = isRecord ? 'Id' : 'Key'
     // A key can have a pasted line break, but a typed one would be a mistake.
     const onkeydown = (event: KeyboardEvent) => event.key === 'Enter' && !event.isComposing && event.preventDefault()
     return panelFrame(
-      `new ${label} ${this.#options.prefix}`,
+      `new ${label} ${prefix}`,
       () => true,
-      h('h2', isRecord ? 'New record' : 'New key'),
+      h('h2', isRecord ? ['New record in ', collectionNode(nameOf(utf8Bytes(prefix.slice(0, -1))))] : 'New key'),
       h('label.field', h('span', label), textArea(this.#name, { rows: 1, 'aria-label': label, onkeydown }, true)),
       this.#draft.render({ isNew: true, takesFocus: false }),
       this.#writer.render(),

@@ -5,6 +5,7 @@ import { type Child, h, type VirtualNode } from '../../dom/node.ts'
 import { type Action, act } from '../actions/action.ts'
 import type { Target } from '../actions/key-actions.ts'
 import { failureNotice } from '../components.ts'
+import { scrollIntoSight } from '../scrolling.ts'
 import { compareKeys } from './keys.ts'
 import { ownerOf } from './owner.ts'
 
@@ -28,10 +29,7 @@ export function panelFrame(name: string, isEditing: () => boolean, ...content: r
     {
       key: name,
       // The panel may open off-screen, in a long list or on a phone.
-      mounted: (element) => {
-        ;(element as HTMLElement).scrollIntoView({ block: 'nearest' })
-        return undefined
-      },
+      mounted: scrollIntoSight,
       onkeydown: (event: Event) => isEditing() && event.stopPropagation(),
     },
     content,

@@ -64,9 +64,18 @@ export class PrefixBrowser {
     else if (isSmall && this.#context.world.nowMs() >= this.#dueMs) await this.recount()
   }
 
-  /** `beside` is placed at the end of the path. */
-  render(showsChildren: boolean, beside: Child): Child {
-    const { children, total, cursor } = this.#count
+  /** The nested prefixes that are displayed. */
+  get children(): string[] {
+    return this.#largest.slice(0, this.#shown).map(([child]) => child)
+  }
+
+  get #largest(): [string, Size][] {
+    return [...this.#count.children].sort(([, one], [, other]) => other.bytes - one.bytes)
+  }
+
+  /** `beside` is placed at the end of the path, and `markOf` follows the name of a nested prefix. */
+  render(showsChildren: boolean, beside: Child, markOf?: (prefix: string) => Child): Child {
+    const { total, cursor } = this.#count
     const { failure } = this.#latest
     const levels = this.#prefix.match(/[^/:]+[/:]?|[/:]/g) ?? []
     const link = (label: Child, prefix: string): Child => button(label, () => this.#open(prefix), { class: 'prefix' })
@@ -75,7 +84,7 @@ export class PrefixBrowser {
     const reason = failure && visible(failure.message)
     const status =
       cursor === '' ? (reason ? `not counted: ${reason}` : 'counting …') : [size, reason && `; not updated: ${reason}`]
-    const largest = [...children].sort(([, one], [, other]) => other.bytes - one.bytes)
+    const largest = this.#largest
     const recount = (): void => {
       this.#count = newCount()
       void this.#search(this.#count)
@@ -97,7 +106,10 @@ export class PrefixBrowser {
           largest
             .slice(0, this.#shown)
             .map(([child, size]) =>
-              link([keyNode(child.slice(this.#prefix.length)), ' ', h('span.muted', sizeText(size))], child),
+              link(
+                [keyNode(child.slice(this.#prefix.length)), ' ', markOf?.(child), h('span.muted', sizeText(size))],
+                child,
+              ),
             ),
           largest.length > this.#shown &&
             button('Show more', () => {

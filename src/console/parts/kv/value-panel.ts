@@ -2,20 +2,29 @@
  * Displays and edits one value. A draft survives refreshes and the deletion of its key, and replaces only a revision
  * that the user has seen: the one from which editing began, or a later one that is shown beside the draft.
  */
-import { asFailure, bytesOf, type Failure } from '../../api/client.ts'
+import { asFailure, bytesOf, type Failure, whole } from '../../api/client.ts'
 import { readData, type Staleness } from '../../api/reads.ts'
+import type { Entry } from '../../api/shapes.ts'
 import type { Context } from '../../app/page.ts'
 import { mayWrite } from '../../app/rights.ts'
 import { link } from '../../app/route.ts'
 import { type Child, h, type VirtualNode } from '../../dom/node.ts'
 import type { Action } from '../actions/action.ts'
-import { createAction, deleteAction, ownerWarning, saveAction, type Target } from '../actions/key-actions.ts'
+import {
+  createAction,
+  deleteAction,
+  isStoredAs,
+  ownerWarning,
+  saveAction,
+  type Target,
+} from '../actions/key-actions.ts'
+import { prefixOf } from '../collection/names.ts'
 import { button, choices, facts, failureNotice, keyNode, staleNotice } from '../components.ts'
 import { bytes as size, span } from '../format.ts'
 import { Draft } from './draft.ts'
 import { fileNameOf } from './file-name.ts'
 import { type ChosenFile, saveFile, uploadButton } from './files.ts'
-import { compareKeys, keyPath, keyText, percentText, utf8Text } from './keys.ts'
+import { compareKeys, keyPath, keyText, percentText, utf8Bytes } from './keys.ts'
 import { type Owner, ownerOf } from './owner.ts'
 import { mayDrop, type Panel, panelFrame, type Write, Writer } from './panel.ts'
 import { bestForm, FORMS, type Form, formed, valueNodes } from './value-text.ts'
@@ -83,6 +92,7 @@ export class ValuePanel implements Panel {
       this.#old = result.old
       this.#isAbsent = false
       this.#failure = undefined
+      this.#endIfSaved(result.stored)
     } else if (result.code === 'KEY_NOT_FOUND') {
       this.#stored = undefined
       this.#isAbsent = true
@@ -91,7 +101,24 @@ export class ValuePanel implements Panel {
     this.#context.redraw()
   }
 
+  /** A save whose response was lost is not a conflict. */
+  #endIfSaved({ revision, bytes }: Stored): void {
+    if (this.#editing === undefined || !this.hasDraft || revision === this.#editing.basedOn.revision) return
+    const { value } = this.#editing.draft
+    if (typeof value === 'string' || !isStoredAs(this.#owner, value, bytes)) return
+    this.#editing = undefined
+    this.#context.showToast(`Your change is stored as revision ${revision}`)
+  }
+
   async #read(): Promise<{ readonly stored: Stored; readonly old: Staleness | undefined }> {
+    const known = this.#stored
+    // A large value is transferred again only if it has changed.
+    if (known !== undefined && known.bytes.length > EDITED_BYTES_MAX) {
+      const key = percentText(this.key)
+      const { answer, old } = await readData(this.#context.client, `kv?start=${key}&end=${key}%00&keys_only=true`)
+      const [entry] = (await whole(answer.json() as Promise<{ readonly items: readonly Entry[] }>)).items
+      if (entry?.revision === known.revision) return { stored: { ...known, expiresIn: entry.expiresIn }, old }
+    }
     const { answer, old } = await readData(this.#context.client, keyPath(this.key), '*/*')
     const expiresIn = answer.headers.get('Flotilla-Expires-In')
     const stored = {
@@ -126,15 +153,16 @@ export class ValuePanel implements Panel {
   }
 
   #facts({ revision, expiresIn, bytes, shard }: Stored): VirtualNode {
-    const collection = this.#owner?.kind === 'record' ? this.#owner.collection : undefined
-    const name = collection && utf8Text(collection)
-    const href = name && link('data', '', { prefix: `${name}/`, key: percentText(this.key) })
+    const record = this.#owner?.kind === 'record' ? this.#owner : undefined
+    const prefix = record && prefixOf(record)
+    const href = prefix && link('data', '', { prefix, key: percentText(this.key) })
     return facts(
       ['Revision', revision],
       ...(expiresIn === undefined ? [] : [['Expires in', span(expiresIn)] as const]),
       ['Size', size(bytes.length)],
       ['Shard', h('a', { href: link('shards', shard) }, shard)],
-      ...(collection === undefined ? [] : [['Collection', h('a', { href }, keyText(collection))] as const]),
+      ...(record === undefined ? [] : [['Collection', h('a', { href }, keyText(record.collection))] as const]),
+      ...(record?.partition === undefined ? [] : [['Partition', keyText(utf8Bytes(record.partition))] as const]),
     )
   }
 

@@ -3,7 +3,7 @@
  * again. This finds the job that an id names, by the format in `docs/internals/coordination.md`.
  */
 import { type Client, Failure } from '../../api/client.ts'
-import type { Entry } from '../../api/shapes.ts'
+import { fetchEntry } from '../../api/reads.ts'
 import { compareKeys, documentBytes, percentText, utf8Bytes } from '../kv/keys.ts'
 
 /** Where a job of each state is stored. A delayed job that is due counts as waiting. */
@@ -23,10 +23,7 @@ interface DisplayedJob {
 
 /** Rejects with Failure if the id names a job with another value or in another place. A missing job passes. */
 export async function checkIdentity(client: Client, queue: string, job: DisplayedJob): Promise<void> {
-  const read = async (relativeKey: string): Promise<Entry | undefined> => {
-    const key = percentText(utf8Bytes(`${queue}/${relativeKey}`))
-    return (await client.json<{ readonly items: readonly Entry[] }>(`kv?start=${key}&end=${key}%00`)).items[0]
-  }
+  const read = (relativeKey: string) => fetchEntry(client, percentText(utf8Bytes(`${queue}/${relativeKey}`)))
   const indexed = (await read(`ids/${encodeURIComponent(job.id)}`))?.value
   const implied = /^(\d{1,16})-/.exec(job.id)?.[1]?.padStart(16, '0')
   for (const key of [indexed, implied && `items/${implied}`]) {

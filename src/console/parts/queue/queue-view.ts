@@ -15,6 +15,9 @@ import { checkIdentity } from './job-identity.ts'
 /** Each refresh reads the values of the page. */
 const PAGE_ROWS = 25
 
+/** A job is added within moments of its time. This also allows for a browser whose clock is ahead. */
+const OVERDUE_MS = 10_000
+
 const STATES = {
   waiting: { label: 'Waiting', tone: 'idle' },
   active: { label: 'Active', tone: 'busy' },
@@ -91,7 +94,7 @@ export class QueueView implements Listing {
       { name: 'Name', cell: ({ schedule }) => keyNode(schedule) },
       { name: 'Cron', cell: ({ cron }) => h('code.whole', visible(cron)) },
       { name: 'Time zone', cell: ({ timeZone }) => visible(timeZone) },
-      { name: 'Next job', cell: ({ nextAt }) => (nextAt === null ? 'suspended' : this.#time(nextAt)) },
+      { name: 'Next job', cell: ({ nextAt }) => this.#nextJob(nextAt) },
       { name: 'Value', cell: ({ value, encoding }) => h('code.job-value', previewOf(value, encoding)) },
     ]
     return [
@@ -138,6 +141,13 @@ export class QueueView implements Listing {
         }),
       ),
     ]
+  }
+
+  #nextJob(nextAt: number | null): Child {
+    if (nextAt === null) return 'suspended'
+    const reason = this.#counts.value?.paused ? 'the queue is paused' : 'waits for a worker'
+    const isOverdue = this.#host.context.world.nowMs() - nextAt > OVERDUE_MS
+    return [this.#time(nextAt), isOverdue && [' ', badge('overdue', 'warn'), ' ', h('span.muted', reason)]]
   }
 
   #figures(counts: Counts): Child {
@@ -209,7 +219,11 @@ export class QueueView implements Listing {
   }
 
   #pagesOf<Page extends JobPage | SchedulePage>(route: string, state: State | undefined, trail: string | null) {
-    const read = (cursor?: string) => this.#read<Page>(route, { state, limit: PAGE_ROWS, cursor })
+    const read = async (cursor?: string): Promise<Page> => {
+      const page = await this.#read<Page>(route, { state, limit: PAGE_ROWS, cursor })
+      const rows: readonly (Job | Schedule)[] = 'jobs' in page ? page.jobs : page.schedules
+      return { ...page, valueChars: rows.reduce((sum, { value }) => sum + value.length, 0) }
+    }
     return new CursorPages(this.#host, { name: `${route} ${state} ${this.#queue}`, read }, trail)
   }
 
