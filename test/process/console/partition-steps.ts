@@ -21,7 +21,7 @@ export function partitionSteps(story: Story): void {
 
   step('lists a partitioned collection once, with its partitions, totals and groups', async ({ page }) => {
     await using db = await connectTo(story)
-    const events = new Collection(db, 'bill/events', OPTIONS)
+    const events = new Collection(db.namespace('bill/'), 'events', OPTIONS)
     await events.build()
     await events.createMany([
       ['e1', { tenant: ACME, at: '2027-01-04T09:00:00Z', meter: '7', qty: 3 }],
@@ -49,7 +49,7 @@ export function partitionSteps(story: Story): void {
     await totalIs('Total of all partitions', 3, 8)
     for (const [name, prefix] of [
       ['partitions', 'bill/events/'],
-      ['groups', events.partition(ACME).prefix],
+      ['groups', `bill/${events.partition(ACME).prefix}`],
     ] as const)
       await assertLegible(story, name, dataRoute({ prefix, index: 'daily' }), async (other) => {
         await other.getByText('Sum of qty').first().waitFor({ state: 'attached' })
@@ -59,8 +59,8 @@ export function partitionSteps(story: Story): void {
 
   step('edits, creates and deletes records in a partition, also in a new one', async ({ page }) => {
     await using db = await connectTo(story)
-    const events = new Collection(db, 'bill/events', OPTIONS)
-    const { prefix } = events.partition(ACME)
+    const events = new Collection(db.namespace('bill/'), 'events', OPTIONS)
+    const prefix = `bill/${events.partition(ACME).prefix}`
     viewer().expectRefusal(404, keyRoute(`${prefix}id/e3`))
     await visit(viewer(), dataRoute({ prefix }))
     await listed(page, ['e1', 'e2', 'e3'])

@@ -34,8 +34,8 @@ export function placeSteps(story: Story): void {
       n: { fields: ['n'] },
     } as const
     const [people, orders] = [
-      new Collection(db, 'crm/people', { indexes }),
-      new Collection(db, 'crm/orders', { indexes }),
+      new Collection(db.namespace('crm/'), 'people', { indexes }),
+      new Collection(db.namespace('crm/'), 'orders', { indexes }),
     ]
     await people.putMany(ZIPS.map((zip) => [`z${zip}`, { zip, n: Number(zip) }] as const))
     await orders.put('o1', {})

@@ -218,6 +218,9 @@ class ActionDialog implements Dialog {
         ),
       h('div.would', h('h3', 'Preview'), this.#preview(missing)),
       this.#failure !== undefined && (this.#action.explain?.(this.#failure) ?? failureNotice(this.#failure)),
+      this.#isUncertain &&
+        this.#failure?.isOutcomeUnknown === false &&
+        h('p.notice.warn', 'An earlier attempt got no response, and may have been applied.'),
       typeof plan !== 'string' && commandNode(plan, this.#context),
       h(
         'footer',

@@ -129,22 +129,22 @@ export class CollectionView implements Listing {
       const isFixed = index !== undefined && boundedField(index, this.#typed) === undefined
       this.#run(isFixed ? { ...this.#typed, startsWith: '', from: '', to: '' } : this.#typed)
     }
-    const hint = (field: string) => (index && typeOf(index, field) === 'time' ? '2027-01-31T00:00:00Z' : undefined)
-    const bounds = BOUNDS.filter((bound) => bound !== 'startsWith' || hint(bounded ?? '') === undefined)
+    const isTime = (field = ''): boolean => index !== undefined && typeOf(index, field) === 'time'
+    const bounds = BOUNDS.filter((bound) => bound !== 'startsWith' || !isTime(bounded))
     const fields = index?.fields ?? []
     return h(
       'form.query',
       { onsubmit, 'aria-label': 'Query' },
       h('label.field', h('span', 'Query by'), select),
-      fields.map((field) => this.#input(whereName(field), `${field} equals`, hint(field))),
-      bounded !== undefined &&
-        bounds.map((bound) => this.#input(bound, `${bounded} ${BOUND_LABELS[bound]}`, hint(bounded))),
+      fields.map((field) => this.#input(whereName(field), `${field} equals`)),
+      bounded !== undefined && bounds.map((bound) => this.#input(bound, `${bounded} ${BOUND_LABELS[bound]}`)),
       (fields.length > 0 || bounded !== undefined) &&
         h(
           'div.row',
           h('button', { type: 'submit' }, 'Find'),
           button('Clear', () => this.#run({ index: chosen })),
         ),
+      fields.some((field) => isTime(field)) && h('p.muted', 'Enter a time as in 2027-01-31T00:00:00Z.'),
       index?.fields.some((field) => typeOf(index, field) === undefined) &&
         h(
           'p.muted',
@@ -153,7 +153,7 @@ export class CollectionView implements Listing {
     )
   }
 
-  #input(name: string, label: string, placeholder: string | undefined): VirtualNode {
+  #input(name: string, label: string): VirtualNode {
     return h(
       'label.field',
       { key: name },
@@ -162,7 +162,6 @@ export class CollectionView implements Listing {
         type: 'text',
         autocomplete: 'off',
         spellcheck: 'false',
-        placeholder,
         value: this.#typed[name] ?? '',
         oninput: (event: Event) => {
           this.#typed = { ...this.#typed, [name]: textOf(event) }

@@ -58,7 +58,7 @@ export function partitionRows({ host, query, trail }: RowSource, open: (partitio
     h('h2', 'Partitions'),
     items.length === 0 && h('p.empty', 'No partitions.'),
     h(
-      'ul.keylist',
+      'ul.keylist.partitions',
       items.map((name) =>
         h(
           'li',
