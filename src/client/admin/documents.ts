@@ -164,6 +164,8 @@ export interface OperatorStatus {
   /** 0 if the operator targets a store. */
   readonly shard: number
   readonly with?: number
+  /** The shards that a finished split has created, in key order. */
+  readonly newShards?: readonly number[]
   readonly store?: string
   readonly state: 'running' | 'finished' | 'failed' | 'cancelled'
   readonly reason: string
