@@ -1,6 +1,4 @@
 /** The place of a collection and of its partitions in the key space, as in `docs/internals/collections.md`. */
-import type { Child } from '../../dom/node.ts'
-import { keyNode } from '../components.ts'
 import { byteString, utf8Bytes, utf8Text } from '../kv/keys.ts'
 
 export interface CollectionName {
@@ -31,15 +29,6 @@ export function nameOf(path: Uint8Array): CollectionName {
   const partition = utf8Text(path.subarray(-escaped.length))?.replaceAll('%2F', '/').replaceAll('%25', '%')
   const name = { collection: path.subarray(0, -suffix.length), partition }
   return byteString(pathOf(name)) === text ? name : { collection: path }
-}
-
-/** Completes a sentence, as in "a record of ...". */
-export function collectionNode({ collection, partition }: CollectionName): Child {
-  return [
-    partition !== undefined && ['the partition ', keyNode(partition), ' of '],
-    'the collection ',
-    keyNode(collection),
-  ]
 }
 
 function crc32(bytes: Uint8Array): number {

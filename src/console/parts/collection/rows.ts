@@ -5,7 +5,8 @@ import { badge, button, facts, keyNode, shown } from '../components.ts'
 import { keyText, utf8Bytes, visible } from '../kv/keys.ts'
 import { CursorPages, type Host, keyRows, reload } from '../kv/listing.ts'
 import { type Column, table } from '../table.ts'
-import { groupLabel, type Index } from './definition.ts'
+import type { Index } from './definition.ts'
+import { groupLabel } from './descriptions.ts'
 import type { CollectionQuery, Figures, Group } from './query.ts'
 
 /** A total can read every group of every partition, so the next waits for this multiple of its duration. */
