@@ -25,8 +25,8 @@ const CACHED_MAX = 500
 /** A request that reads more may have read a definition of that size, so its collection leaves the cache. */
 const CACHED_BYTES_MAX = 64 * 1024
 
-/** A `list` holds all that it reads until it responds. The others need only their latest read. */
-export type Access = 'read' | 'list' | 'write'
+/** A `list` holds all that it reads, and so does an attempt of a `transaction`. The others need only their latest read. */
+export type Access = 'read' | 'list' | 'write' | 'transaction'
 
 /** What a request works with. The caller must have checked that the request's token covers each name and key. */
 export interface Database {
@@ -35,6 +35,10 @@ export interface Database {
   collection(name: CollectionName): TextCollection
   /** The name includes any namespace, and has one character per byte. */
   queue(name: string): Queue
+  /** The number of router calls so far. */
+  calls(): number
+  /** Returns the memory of all earlier reads. */
+  forgetReads(): void
 }
 
 interface Caller {
@@ -42,8 +46,9 @@ interface Caller {
   readonly access: Access
   /** Revisions have a meaning only in this cluster. Empty if it was not yet known. */
   readonly cluster: string
-  /** The collections that it uses. */
-  readonly cacheKeys: Set<string>
+  /** By cache key. It keeps them even if they leave the cache, with what it has learnt about them. */
+  readonly collections: Map<string, TextCollection>
+  calls: number
   /** The part of the request's memory that its body needs. */
   readonly bodyBytes: number
 }
@@ -60,7 +65,8 @@ export class CollectionClient {
     const client = this.#client ?? this.#connect(exchange)
     this.#client = client
     const cluster = exchange.services.clusterIdentity()
-    const caller = { exchange, access, cluster, cacheKeys: new Set<string>(), bodyBytes: exchange.memory.bytes }
+    const { memory } = exchange
+    const caller: Caller = { exchange, access, cluster, collections: new Map(), calls: 0, bodyBytes: memory.bytes }
     const within = (namespace: Uint8Array): Client => (namespace.length === 0 ? client : client.namespace(namespace))
     // The client rejects a timeout of 0. Each of its calls is limited to the exchange's remaining time.
     const timeout = Math.max(1, Math.min(exchange.remainingMs, LIMITS.requestTimeoutMsMax))
@@ -69,10 +75,12 @@ export class CollectionClient {
       options: { timeout, signal: abortSignalOf(exchange.signal) },
       collection: ({ namespace, name }) => {
         const key = JSON.stringify([cluster, bytesToLatin1(namespace), name])
-        caller.cacheKeys.add(key)
-        return cached(this.#collections, key, () => new TextCollection(within(namespace), name))
+        const open = () => new TextCollection(within(namespace), name)
+        return caller.collections.getOrInsertComputed(key, () => cached(this.#collections, key, open))
       },
       queue: (name) => cached(this.#queues, name, () => new Queue(within(latin1ToBytes(name)), '')),
+      calls: () => caller.calls,
+      forgetReads: () => memory.pool.shrinkTo(memory, caller.bodyBytes),
     })
   }
 
@@ -93,18 +101,18 @@ export class CollectionClient {
 
   /** Makes a router call for the current request. Its last argument holds the options. */
   async #forward(method: keyof Router, call: readonly unknown[]): Promise<unknown> {
-    const { exchange, access, cluster, cacheKeys, bodyBytes } = present(
-      this.#callers.getStore(),
-      'the request of a call',
-    )
+    const caller = present(this.#callers.getStore(), 'the request of a call')
+    const { exchange, access, cluster, collections, bodyBytes } = caller
+    caller.calls++
     const { services, memory, remainingMs } = exchange
     if (cluster !== '' && cluster !== services.clusterIdentity()) throw new FlotillaError(clusterReplaced())
     if (!isRead(method, call[0])) {
-      if (access !== 'write') throw new FlotillaError(errorValue('PERMISSION_DENIED', 'this route must not write'))
+      if (access === 'read' || access === 'list')
+        throw new FlotillaError(errorValue('PERMISSION_DENIED', 'this route must not write'))
       exchange.mayHaveWritten = true
     }
-    if (access !== 'list') memory.pool.shrinkTo(memory, bodyBytes)
-    else if (memory.bytes > LIMITS.batchAnswerBytesMax) throw pageTooLarge()
+    if (access === 'read' || access === 'write') memory.pool.shrinkTo(memory, bodyBytes)
+    else if (access === 'list' && memory.bytes > LIMITS.batchAnswerBytesMax) throw pageTooLarge()
     const own = call.at(-1) as CallOptions
     const options = exchange.callOptions({
       ...own,
@@ -117,7 +125,7 @@ export class CollectionClient {
     // The router starts timers and loops that outlive the request, and must not keep it alive.
     const result = await this.#callers.exit(() => send.call(services.router, ...call.slice(0, -1), options))
     if (memory.isClosed || memory.bytes - bodyBytes > CACHED_BYTES_MAX)
-      for (const key of cacheKeys) this.#collections.delete(key)
+      for (const key of collections.keys()) this.#collections.delete(key)
     return result
   }
 }

@@ -1,7 +1,8 @@
 /**
  * A collection whose records are JSON text that passes through unchanged, for the gateway and the CLI. It declares nothing,
  * and adopts the stored `partitionBy`. What it remembers of that is a prediction: a call that is rejected, or that would
- * find nothing because of it, reads the definition, and runs again if that differs.
+ * find nothing because of it, reads the definition, and runs again if that differs. Only a `get` or `del` that lacks the
+ * partition of a collection that was plain until recently can report an absent record, instead of being rejected.
  */
 import { present } from '../../base/index.ts'
 import {

@@ -23,6 +23,7 @@ test('a partitioned collection over HTTP', async (t) => {
     t,
     { name: 'acme', role: 'write', prefixes: [ACME] },
     { name: 'reader', role: 'read' },
+    { name: 'slow', role: 'read', rate: 2 },
   )
   const events = new Collection(db.namespace('b/'), 'events', DECLARED)
   const call = (action: string, fields: object, token?: string) =>
@@ -86,7 +87,10 @@ test('a partitioned collection over HTTP', async (t) => {
         { id: 'b', value: {} },
       ],
     })
-    assert.deepEqual([bad.status, bad.json.details.ids, await events.count()], [400, ['b'], 32])
+    assert.deepEqual(
+      [bad.status, bad.json.outcome, bad.json.details.ids, await events.count()],
+      [400, 'unknown', ['b'], 32],
+    )
     for (const record of [{ id: 'c' }, { id: 'c', value: event('t0', 1), ttl: 1 }, 'c'])
       assert.equal(await statusOf('create-many', { records: [record] }), 400)
   })
@@ -102,6 +106,7 @@ test('a partitioned collection over HTTP', async (t) => {
       cursor = page.cursor
     }
     assert.deepEqual(names.sort(), tenants.sort())
+    for (const status of [200, 429]) assert.equal(await statusOf('total', { total: 'daily' }, 'slow'), status)
     await events.createMany(Array.from({ length: 600 }, (_, i) => [`${i}`, event('wide', 2, { meter: i })]))
     const wide = await call('total', { total: 'daily', partition: 'wide' }, 'reader')
     assert.deepEqual(wide.json, { count: 600, sum: { qty: 1_200 } })

@@ -120,6 +120,15 @@ test('records, counters and jobs commit together', async (t) => {
     assert.deepEqual(await state(), [40, 40, 40])
   })
 
+  await t.test('a large read, which empties the cache of collections, rejects nothing', async () => {
+    await reset()
+    const others = new Collection(a, 'others', { partitionBy: 'tenant' })
+    const large = { ...delivery('1'), op: 'put', value: { tenant: 'acme', text: 'x'.repeat(100_000) } }
+    await others.build()
+    for (let i = 0; i < 4; i++)
+      assert.equal((await transact([large, { ...delivery(`${i}`), collection: 'a/others' }])).status, 200)
+  })
+
   await t.test('each operation counts towards the rate of the token', async () => {
     assert.equal((await transact(Array(500).fill(SENT), 'slow')).status, 200)
     assert.equal((await transact([SENT], 'slow')).status, 429)

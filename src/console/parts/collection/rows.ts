@@ -80,8 +80,9 @@ export function withTotal({ host: { context }, query }: RowSource, total: Index,
     if (startMs < dueMs && !isAfterWrite) return
     dueMs = Number.POSITIVE_INFINITY
     await reload(figures, isAfterWrite)
-    dueMs =
-      context.world.nowMs() + (figures.failure === undefined ? COOLDOWN_FACTOR * (context.world.nowMs() - startMs) : 0)
+    const endMs = context.world.nowMs()
+    // A failure is tried again sooner, but one that took long must not keep the store busy.
+    dueMs = endMs + (figures.failure === undefined ? COOLDOWN_FACTOR : 1) * (endMs - startMs)
   }
   return {
     trail: rows.trail,

@@ -9,7 +9,8 @@ import {
   STREAMED_FROM_BYTES,
   sendChunks,
 } from '../../../gateway/index.ts'
-import type { Access, CollectionClient, RequestOptions, TextCollection } from '../client.ts'
+import { FlotillaError } from '../../../protocol/index.ts'
+import type { Access, CollectionClient, Database, RequestOptions, TextCollection } from '../client.ts'
 import { type Arguments, chargeOperations, readRequest } from './request.ts'
 import type { Action } from './schemas.ts'
 
@@ -27,7 +28,9 @@ export const ACCESS: Readonly<Record<Action, Access>> = {
   partitions: 'read',
 }
 
-type Run = <Result>(work: (collection: TextCollection, options: RequestOptions) => Promise<Result>) => Promise<Result>
+type Run = <Result>(
+  work: (collection: TextCollection, options: RequestOptions, db: Database) => Promise<Result>,
+) => Promise<Result>
 
 const HANDLERS: { [Name in Action]: (exchange: Exchange, run: Run, values: Arguments<Name>) => Promise<void> } = {
   async get(exchange, run, { id, ...own }) {
@@ -72,15 +75,24 @@ const HANDLERS: { [Name in Action]: (exchange: Exchange, run: Run, values: Argum
   },
 
   async count(exchange, run, query) {
-    const count = await run((collection, options) => collection.count({ ...query, ...options }))
-    chargeOperations(exchange, Math.ceil(count / LIMITS.scanPageItemsMax))
+    const count = await run(async (collection, options, db) => {
+      const found = await collection.count({ ...query, ...options })
+      chargeOperations(exchange, Math.max(Math.ceil(found / LIMITS.scanPageItemsMax), db.calls() >> 1))
+      return found
+    })
     exchange.sendJson(200, { count })
   },
 
   async 'create-many'(exchange, run, { records, ...own }) {
     chargeOperations(exchange, records.length)
     const pairs = records.map(({ id, value }) => [id, value as string] as const)
-    exchange.sendJson(200, await run((collection, options) => collection.createMany(pairs, { ...own, ...options })))
+    try {
+      exchange.sendJson(200, await run((collection, options) => collection.createMany(pairs, { ...own, ...options })))
+    } catch (error) {
+      // The outcome of the error is that of one record.
+      if (!(error instanceof FlotillaError) || !exchange.mayHaveWritten) throw error
+      throw new FlotillaError({ ...error, message: error.message, outcome: 'unknown' })
+    }
   },
 
   async groups(exchange, run, { total, ...query }) {
@@ -92,7 +104,13 @@ const HANDLERS: { [Name in Action]: (exchange: Exchange, run: Run, values: Argum
   },
 
   async total(exchange, run, { total, ...query }) {
-    exchange.sendJson(200, await run((collection, options) => collection.total(total, { ...query, ...options })))
+    const sums = await run(async (collection, options, db) => {
+      const found = await collection.total(total, { ...query, ...options })
+      // A partition takes two reads.
+      chargeOperations(exchange, db.calls() >> 1)
+      return found
+    })
+    exchange.sendJson(200, sums)
   },
 
   async partitions(exchange, run, query) {
@@ -108,7 +126,7 @@ export async function handle<Name extends Action>(
   exchange: Exchange,
 ): Promise<void> {
   const { target, values } = await readRequest(exchange, action)
-  const run: Run = (work) => client.run(exchange, ACCESS[action], (db) => work(db.collection(target), db.options))
+  const run: Run = (work) => client.run(exchange, ACCESS[action], (db) => work(db.collection(target), db.options, db))
   await HANDLERS[action](exchange, run, values)
 }
 

@@ -52,7 +52,7 @@ export async function transact(client: CollectionClient, exchange: Exchange): Pr
       throw withIndex(error, index)
     }
   chargeOperations(exchange, steps.length)
-  const results = await client.run(exchange, 'write', async (db) => {
+  const results = await client.run(exchange, 'transaction', async (db) => {
     // A collection that this gateway has not seen yet, or that was replaced, is rejected until it has been adopted.
     for (const adopted = new Set<Step>(); ;)
       try {
@@ -69,6 +69,7 @@ export async function transact(client: CollectionClient, exchange: Exchange): Pr
 
 async function commit(db: Database, steps: readonly Step[]): Promise<object[]> {
   const run = async (tx: Tx): Promise<object[]> => {
+    db.forgetReads()
     const outcomes = await Promise.allSettled(steps.map((step) => Promise.try(step.run, db, tx)))
     return outcomes.map((outcome, index) => {
       if (outcome.status === 'rejected') throw withIndex(outcome.reason, index)
