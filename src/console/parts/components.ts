@@ -74,7 +74,8 @@ const REMEDIES: ReadonlyMap<string, readonly [view: string, page: string, rest: 
 function remedyOf({ code, hint }: Failure): Child {
   const [view, page, rest] = REMEDIES.get(code) ?? []
   if (view !== undefined) return h('p', 'The page ', h('a', { href: link(view) }, page), rest)
-  return hint !== undefined && h('p', withCommands(hint))
+  // The message of an invalid input names what to correct, and the manual of the API would not help.
+  return hint !== undefined && !hint.includes('/openapi.json') && h('p', withCommands(hint))
 }
 
 /** `age` is the age of the stale data shown below the notice. */

@@ -38,6 +38,7 @@ const TYPE_NAMES: Readonly<Record<string, string>> = {
   record: 'a map',
   object: 'an object',
   boolean: 'true or false',
+  nonoptional: 'given',
 }
 
 /** Completes "must be", unless the schema has its own text. */

@@ -562,7 +562,8 @@ function checkRevision(layout: Layout, { id, ifRevision }: Write, old: Stored | 
   if (ifRevision === undefined || ifRevision === (old?.revision ?? 0)) return
   const message = old === undefined ? 'the record does not exist' : `the record is at revision ${old.revision}`
   const details = { ...layout.details, ids: [id] }
-  throw new FlotillaError({ ...PRECONDITION_FAILED, message, revision: old?.revision ?? null, details })
+  const hint = 'read the record again, and repeat the write if it is still needed'
+  throw new FlotillaError({ ...PRECONDITION_FAILED, message, hint, revision: old?.revision ?? null, details })
 }
 
 function recordExists(layout: Layout, id: string): FlotillaError {

@@ -191,6 +191,7 @@ export function staleDelivery(action: 'started' | 'completed'): FlotillaError {
     code: 'PRECONDITION_FAILED',
     reason: 'lease-lost',
     message,
+    hint: 'unless it is done or deleted, the job is delivered again',
     outcome: 'none',
     retryable: false,
   })

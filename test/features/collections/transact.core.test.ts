@@ -81,6 +81,7 @@ test('records, counters and jobs commit together', async (t) => {
       const { json } = await transact([SENT, MAIL, delivery('9'), failing, done(job)])
       assert.deepEqual([json.status, json.index], [status, 3], `${JSON.stringify(failing)}: ${json.detail}`)
     }
+    assert.partialDeepStrictEqual((await transact([done(job), SENT, done(job)])).json, { status: 400, index: 2 })
     assert.equal((await transact([], 'reader')).status, 403)
     assert.equal((await transact(Array(1_001).fill(SENT))).status, 413)
     assert.equal((await send('/transact', '{"ops":[]}', { 'idempotency-key': 'k' })).status, 400)

@@ -8,6 +8,7 @@ import {
   boundField,
   type Exchange,
   Fields,
+  invalidArgument,
   jsonKey,
   keyField,
   rejection,
@@ -34,6 +35,8 @@ interface Step {
   adopt?(db: Database): Promise<void>
   /** The key of an increment, as the `details` of an error name it. */
   readonly counter?: ReturnType<typeof jsonKey>
+  /** With its queue. */
+  readonly receipt?: string
 }
 
 const OK = { ok: true }
@@ -45,9 +48,14 @@ export async function transact(client: CollectionClient, exchange: Exchange): Pr
   if (ops.length > LIMITS.batchOpsMax)
     throw rejection('BATCH_TOO_LARGE', `ops has ${ops.length} operations; at most ${LIMITS.batchOpsMax} are allowed`)
   const steps: Step[] = []
+  const receipts = new Set<string>()
   for (const [index, op] of ops.entries())
     try {
-      steps.push(await stepOf(exchange, new Fields(op, 'ops', undefined, index), values[index]))
+      const step = await stepOf(exchange, new Fields(op, 'ops', undefined, index), values[index])
+      // Both would find the receipt valid, because they read it together.
+      if (step.receipt !== undefined && receipts.size === receipts.add(step.receipt).size)
+        throw invalidArgument(`ops[${index}] repeats the receipt of an earlier operation`)
+      steps.push(step)
     } catch (error) {
       throw withIndex(error, index)
     }
@@ -107,8 +115,11 @@ async function stepOf(exchange: Exchange, fields: Fields, text: string | undefin
       return { run: (db, tx) => void db.queue(queue).pushIn(tx, value, delay === undefined ? {} : { delay }) }
     }
     case 'done': {
-      const queue = latin1ToBytes(queueOf(exchange, fields))
-      return { run: (_, tx) => doneByReceipt(tx, queue, operation.receipt).then(() => undefined) }
+      const [queue, { receipt }] = [queueOf(exchange, fields), operation]
+      return {
+        run: (_, tx) => doneByReceipt(tx, latin1ToBytes(queue), receipt).then(() => undefined),
+        receipt: JSON.stringify([queue, receipt]),
+      }
     }
     default: {
       const target = targetOf(exchange, fields)
@@ -134,8 +145,9 @@ function queueOf({ grant }: Exchange, fields: Fields): string {
   return queue
 }
 
-/** An outage or a conflict belongs to no operation. */
+/** An outage, a conflict or the size of the whole belongs to no operation. */
 function withIndex(error: unknown, index: number): unknown {
   if (!(error instanceof FlotillaError) || error.retryable || error.outcome !== 'none') return error
+  if (error.code === 'BATCH_TOO_LARGE') return error
   return new FlotillaError({ ...error, message: error.message, index }, { cause: error.cause })
 }
