@@ -7,7 +7,7 @@ import type { KvOperation } from '../../machine/index.ts'
 import { clusterReplaced, errorValue, FlotillaError } from '../../protocol/index.ts'
 import { DEFINITION, possibleOwners, splitPartitionName, TextCollection } from '../../recipes/collection/index.ts'
 import { Queue } from '../../recipes/queue/index.ts'
-import type { CallOptions, Router, TxnRequest } from '../../router/index.ts'
+import type { CallOptions, GetResponse, Router, ScanRequest, TxnRequest } from '../../router/index.ts'
 
 /** The routes reach the client and the recipes only through this file. */
 export type { IncrementOptions, RequestOptions, Tx } from '../../client/index.ts'
@@ -35,8 +35,6 @@ export interface Database {
   collection(name: CollectionName): TextCollection
   /** The name includes any namespace, and has one character per byte. */
   queue(name: string): Queue
-  /** The number of router calls so far. */
-  calls(): number
   /** Returns the memory of all earlier reads. */
   forgetReads(): void
 }
@@ -48,7 +46,6 @@ interface Caller {
   readonly cluster: string
   /** By cache key. It keeps them even if they leave the cache, with what it has learnt about them. */
   readonly collections: Map<string, TextCollection>
-  calls: number
   /** The part of the request's memory that its body needs. */
   readonly bodyBytes: number
 }
@@ -66,7 +63,7 @@ export class CollectionClient {
     this.#client = client
     const cluster = exchange.services.clusterIdentity()
     const { memory } = exchange
-    const caller: Caller = { exchange, access, cluster, collections: new Map(), calls: 0, bodyBytes: memory.bytes }
+    const caller: Caller = { exchange, access, cluster, collections: new Map(), bodyBytes: memory.bytes }
     const within = (namespace: Uint8Array): Client => (namespace.length === 0 ? client : client.namespace(namespace))
     // The client rejects a timeout of 0. Each of its calls is limited to the exchange's remaining time.
     const timeout = Math.max(1, Math.min(exchange.remainingMs, LIMITS.requestTimeoutMsMax))
@@ -79,7 +76,6 @@ export class CollectionClient {
         return caller.collections.getOrInsertComputed(key, () => cached(this.#collections, key, open))
       },
       queue: (name) => cached(this.#queues, name, () => new Queue(within(latin1ToBytes(name)), '')),
-      calls: () => caller.calls,
       forgetReads: () => memory.pool.shrinkTo(memory, caller.bodyBytes),
     })
   }
@@ -101,9 +97,10 @@ export class CollectionClient {
 
   /** Makes a router call for the current request. Its last argument holds the options. */
   async #forward(method: keyof Router, call: readonly unknown[]): Promise<unknown> {
-    const caller = present(this.#callers.getStore(), 'the request of a call')
-    const { exchange, access, cluster, collections, bodyBytes } = caller
-    caller.calls++
+    const { exchange, access, cluster, collections, bodyBytes } = present(
+      this.#callers.getStore(),
+      'the request of a call',
+    )
     const { services, memory, remainingMs } = exchange
     if (cluster !== '' && cluster !== services.clusterIdentity()) throw new FlotillaError(clusterReplaced())
     if (!isRead(method, call[0])) {
@@ -114,17 +111,19 @@ export class CollectionClient {
     if (access === 'read' || access === 'write') memory.pool.shrinkTo(memory, bodyBytes)
     else if (access === 'list' && memory.bytes > LIMITS.batchAnswerBytesMax) throw pageTooLarge()
     const own = call.at(-1) as CallOptions
+    const isShared = isRegistration(method, call[0])
     const options = exchange.callOptions({
       ...own,
       timeoutMs: Math.min(own.timeoutMs ?? remainingMs, remainingMs),
       trace: exchange.span?.context,
       witness: exchange,
-      memory,
+      memory: isShared ? undefined : memory,
     })
     const send = services.router[method] as (...call: unknown[]) => Promise<unknown>
     // The router starts timers and loops that outlive the request, and must not keep it alive.
     const result = await this.#callers.exit(() => send.call(services.router, ...call.slice(0, -1), options))
-    if (memory.isClosed || memory.bytes - bodyBytes > CACHED_BYTES_MAX)
+    const readBytes = isShared ? ((result as Partial<GetResponse>).found?.value.length ?? 0) : memory.bytes - bodyBytes
+    if (memory.isClosed || readBytes > CACHED_BYTES_MAX)
       for (const key of collections.keys()) this.#collections.delete(key)
     return result
   }
@@ -159,6 +158,15 @@ export async function isPartition(exchange: Exchange, fullName: string): Promise
   const options = exchange.callOptions({ timeoutMs: exchange.remainingMs })
   const [master] = await exchange.services.router.getMany([key], { ...options, consistency: 'linearizable' })
   return master !== undefined
+}
+
+/**
+ * Whether the call can be one by which a request loads or creates a definition. Other requests wait for that while they hold
+ * memory, so it must not wait for memory itself.
+ */
+function isRegistration(method: keyof Router, request: unknown): boolean {
+  if (method === 'get') return (request as string).endsWith(DEFINITION)
+  return method === 'scan' && (request as ScanRequest).keysOnly === true && (request as ScanRequest).itemsMax === 1
 }
 
 function isRead(method: keyof Router, request: unknown): boolean {

@@ -124,9 +124,13 @@ export class TextCollection {
     })
   }
 
-  count(query: Omit<Query, 'cursor' | 'limit'> & Reading): Promise<number> {
+  /** Calls `onPartition` before it reads each partition of a whole collection, as `total` does. */
+  count(query: Omit<Query, 'cursor' | 'limit'> & Reading, onPartition?: () => void): Promise<number> {
     return this.#in(query.partition, query, async (catalog) => {
-      const found = await countAll(catalog, sourceOf(catalog, query), query, (part) => readerOf(part, query))
+      const found = await countAll(catalog, sourceOf(catalog, query), query, (part) => {
+        if (part !== catalog) onPartition?.()
+        return readerOf(part, query)
+      })
       return found === 0 ? await this.#confirmed(catalog, query, 0) : found
     })
   }
@@ -136,9 +140,9 @@ export class TextCollection {
     return this.#in(query.partition, options, (catalog) => groups(readerOf(single(catalog), options), name, query))
   }
 
-  total(name: string, query: Query & Placed & RequestOptions): Promise<Sums> {
+  total(name: string, query: Query & Placed & RequestOptions, onPartition?: () => void): Promise<Sums> {
     const options = toRequest(query)
-    return this.#in(query.partition, options, (catalog) => total(readerOf(catalog, options), name, query))
+    return this.#in(query.partition, options, (catalog) => total(readerOf(catalog, options), name, query, onPartition))
   }
 
   /** Returns one page of the names of the partitions. */

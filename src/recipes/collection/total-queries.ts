@@ -55,10 +55,16 @@ export async function groups(reader: Place, name: string, query: Query): Promise
 }
 
 /** Adds up the matching groups of all partitions. */
-export async function total({ catalog, source }: Place, name: string, query: Query): Promise<Sums> {
+export async function total(
+  { catalog, source }: Place,
+  name: string,
+  query: Query,
+  onPartition?: () => void,
+): Promise<Sums> {
   const sums: bigint[] = []
   let fields: Declaration | undefined
   await inLanes(partsIn(catalog, source), async (part) => {
+    if (part !== catalog) onPartition?.()
     const reader = { catalog: part, source }
     const { declaration, result = [] } = await withTotal(reader, name, query, async (index, range) => {
       const found: StoredGroup[] = []

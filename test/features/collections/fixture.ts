@@ -12,10 +12,10 @@ export interface Token {
 }
 
 /** The secret of each token is its name. */
-export async function startGateway(t: TestContext, ...tokens: Token[]) {
+export async function startGateway(t: TestContext, tokens: readonly Token[] = [], settings = {}) {
   const all = [{ name: 'root', role: 'admin' }, ...tokens]
   const configured = all.map((token) => ({ ...token, hash: `sha256:${hash('sha256', token.name)}` }))
-  const { base } = await startStore(t, { 'gateway.tokens': JSON.stringify(configured) })
+  const { base } = await startStore(t, { ...settings, 'gateway.tokens': JSON.stringify(configured) })
   const db = await connect(base, { token: 'root' })
   t.after(() => db.close())
   const send = async (path: string, body: string | Uint8Array<ArrayBuffer>, headers = {}) => {

@@ -19,12 +19,11 @@ const event = (tenant: string | number, qty: number, more = {}) => ({
 })
 
 test('a partitioned collection over HTTP', async (t) => {
-  const { db, post, send } = await startGateway(
-    t,
+  const { db, post, send } = await startGateway(t, [
     { name: 'acme', role: 'write', prefixes: [ACME] },
     { name: 'reader', role: 'read' },
     { name: 'slow', role: 'read', rate: 2 },
-  )
+  ])
   const events = new Collection(db.namespace('b/'), 'events', DECLARED)
   const call = (action: string, fields: object, token?: string) =>
     post(`/collections/${action}`, { collection: 'b/events', ...fields }, token)

@@ -13,7 +13,7 @@ const user = (i: number) => ({ city: 'Oslo', age: i, email: `${i}@example.org` }
 const idsOf = ({ items }: { items: { id: string }[] }) => items.map(({ id }) => id)
 
 async function start(t: TestContext, ...tokens: Token[]) {
-  const { db, send, post } = await startGateway(t, ...tokens)
+  const { db, send, post } = await startGateway(t, tokens)
   const users = new Collection(db.namespace('shop/'), 'users', { indexes: INDEXES })
   await users.build()
   const call = (action: string, fields: object, token?: string) =>

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Collection, Queue } from '../../../src/recipes/index.ts'
+import { scaled } from '../../support/scale.ts'
 import { startGateway } from './fixture.ts'
 
 const delivery = (id: string) => ({ op: 'create', collection: 'a/deliveries', id, value: { tenant: 'acme' } })
@@ -9,12 +10,11 @@ const SENT = { op: 'increment', key: 'a/sent' }
 const MAIL = { op: 'push', queue: 'a/mails', value: 'hello' }
 
 test('records, counters and jobs commit together', async (t) => {
-  const { db, post, send } = await startGateway(
-    t,
+  const { db, post, send } = await startGateway(t, [
     { name: 'a', role: 'write', prefixes: ['a/'] },
     { name: 'reader', role: 'read' },
     { name: 'slow', role: 'write', rate: 5 },
-  )
+  ])
   const a = db.namespace('a/')
   const deliveries = new Collection(a, 'deliveries', { partitionBy: 'tenant', totals: { all: { by: [] } } })
   const users = new Collection(a, 'users', { indexes: { email: { fields: ['email'], unique: true } } })
@@ -134,4 +134,21 @@ test('records, counters and jobs commit together', async (t) => {
     assert.equal((await transact(Array(500).fill(SENT), 'slow')).status, 200)
     assert.equal((await transact([SENT], 'slow')).status, 429)
   })
+})
+
+test('transactions that fill the memory pool do not wait for each other', async (t) => {
+  const { db, send } = await startGateway(t, [], { 'store.memoryBytes': '32MiB' })
+  const names = Array.from({ length: 8 }, (_, i) => `b${i}`)
+  for (const name of names) await new Collection(db, name).put('1', { text: 'x'.repeat(900_000) })
+  const ops = names.map((collection, i) => ({
+    collection,
+    id: '1',
+    ...(i < 7 ? { op: 'del' } : { op: 'create', value: {} }),
+  }))
+  for (let round = 0; round < scaled(2); round++) {
+    const replies = await Promise.all(
+      Array.from({ length: 16 }, () => send('/transact', JSON.stringify({ ops }), { 'flotilla-timeout-ms': '60000' })),
+    )
+    assert.deepEqual(new Set(replies.map(({ status }) => status)), new Set([412]))
+  }
 })

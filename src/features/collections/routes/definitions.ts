@@ -37,7 +37,7 @@ const ROUTES: Record<Action, Route> = {
     'createRecords',
     'Add the records whose ids are free, each atomically',
     {
-      412: 'The `reason` is `unique-violation`. As after any error, the records before the first of `details.ids` are written',
+      412: 'The `reason` is `unique-violation`. The records before the first of `details.ids` are written',
       413: TOO_LARGE,
     },
   ],

@@ -10,7 +10,7 @@ import {
   sendChunks,
 } from '../../../gateway/index.ts'
 import { FlotillaError } from '../../../protocol/index.ts'
-import type { Access, CollectionClient, Database, RequestOptions, TextCollection } from '../client.ts'
+import type { Access, CollectionClient, RequestOptions, TextCollection } from '../client.ts'
 import { type Arguments, chargeOperations, readRequest } from './request.ts'
 import type { Action } from './schemas.ts'
 
@@ -28,9 +28,7 @@ export const ACCESS: Readonly<Record<Action, Access>> = {
   partitions: 'read',
 }
 
-type Run = <Result>(
-  work: (collection: TextCollection, options: RequestOptions, db: Database) => Promise<Result>,
-) => Promise<Result>
+type Run = <Result>(work: (collection: TextCollection, options: RequestOptions) => Promise<Result>) => Promise<Result>
 
 const HANDLERS: { [Name in Action]: (exchange: Exchange, run: Run, values: Arguments<Name>) => Promise<void> } = {
   async get(exchange, run, { id, ...own }) {
@@ -75,11 +73,9 @@ const HANDLERS: { [Name in Action]: (exchange: Exchange, run: Run, values: Argum
   },
 
   async count(exchange, run, query) {
-    const count = await run(async (collection, options, db) => {
-      const found = await collection.count({ ...query, ...options })
-      chargeOperations(exchange, Math.max(Math.ceil(found / LIMITS.scanPageItemsMax), db.calls() >> 1))
-      return found
-    })
+    const onPartition = chargeEachPartition(exchange)
+    const count = await run((collection, options) => collection.count({ ...query, ...options }, onPartition))
+    chargeOperations(exchange, Math.ceil(count / LIMITS.scanPageItemsMax))
     exchange.sendJson(200, { count })
   },
 
@@ -104,13 +100,11 @@ const HANDLERS: { [Name in Action]: (exchange: Exchange, run: Run, values: Argum
   },
 
   async total(exchange, run, { total, ...query }) {
-    const sums = await run(async (collection, options, db) => {
-      const found = await collection.total(total, { ...query, ...options })
-      // A partition takes two reads.
-      chargeOperations(exchange, db.calls() >> 1)
-      return found
-    })
-    exchange.sendJson(200, sums)
+    const onPartition = chargeEachPartition(exchange)
+    exchange.sendJson(
+      200,
+      await run((collection, options) => collection.total(total, { ...query, ...options }, onPartition)),
+    )
   },
 
   async partitions(exchange, run, query) {
@@ -126,8 +120,14 @@ export async function handle<Name extends Action>(
   exchange: Exchange,
 ): Promise<void> {
   const { target, values } = await readRequest(exchange, action)
-  const run: Run = (work) => client.run(exchange, ACCESS[action], (db) => work(db.collection(target), db.options, db))
+  const run: Run = (work) => client.run(exchange, ACCESS[action], (db) => work(db.collection(target), db.options))
   await HANDLERS[action](exchange, run, values)
+}
+
+/** Each partition after the first counts as an operation, also if the request fails later. */
+function chargeEachPartition(exchange: Exchange): () => void {
+  let parts = 0
+  return () => chargeOperations(exchange, Math.min(2, ++parts))
 }
 
 function recordJson<Item extends { readonly id: string; readonly value: string }>({ value, ...rest }: Item): string {

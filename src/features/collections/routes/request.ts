@@ -29,7 +29,7 @@ import { type Action, REQUESTS } from './schemas.ts'
 
 /** The limit of a body apart from its record. It has room for a name, an id and a cursor that are fully escaped. */
 const ARGUMENT_BYTES_MAX = 128 * 1024
-/** The limit of a body with a list of records. It holds the largest transaction, and is parsed on the store's thread. */
+/** The limit of a body with a list of records. It is parsed on the store's thread. */
 const LIST_BYTES_MAX = LIMITS.batchBytesMax + 1024 * 1024
 const QUERY_VALUES = ['where', 'from', 'to']
 
