@@ -411,8 +411,10 @@ function shorten(queue: ReservationList, holder: Reservation, nowMs: number): vo
   for (const { wait, turn, access } of queue.all) {
     if (wait === undefined || turn === undefined || !holder.blocks(access, turn.takesLocks)) continue
     const spareMs = turn.isOptional ? LAST : (turn.deadlineMs - nowMs) / 2
-    const leftMs = Math.max(PATIENCE_MS, Math.min(holder.turn?.patienceMs ?? 0, spareMs))
-    holder.untilMs = Math.min(holder.untilMs, nowMs + leftMs)
+    // The waiter may already have waited for the same holder in another shard.
+    const sinceMs = Math.max(turn.startedMs, (holder.turn?.startedMs ?? 0) + holder.waitedMs)
+    const limitMs = Math.min(sinceMs + (holder.turn?.patienceMs ?? 0), nowMs + spareMs)
+    holder.untilMs = Math.min(holder.untilMs, Math.max(sinceMs + PATIENCE_MS, limitMs))
   }
 }
 

@@ -138,13 +138,13 @@ test('a loop of conditional puts succeeds beside a queue of transactions', () =>
   }))
 
 /** Starts a call of 8 s per run that loses `losses` times, and returns when it hangs in the next run. */
-function hangAfter(db: Client, losses: number): Promise<void> {
+function hangAfter(db: Client, losses: number, written = ['a/stock']): Promise<void> {
   const { promise, resolve } = Promise.withResolvers<void>()
   const run = async (tx: Tx): Promise<void> => {
     await tx.get('a/stock')
     if (losses-- === 0) await new Promise(() => resolve())
     await Promise.all([sleep(8_000), db.put('a/stock', '0')])
-    tx.put('a/stock', '0')
+    for (const key of written) tx.put(key, '0')
   }
   void db.transact(run, { timeout: 60_000 })
   return promise
@@ -170,6 +170,14 @@ for (const [name, write] of Object.entries(WAITERS))
         const tookMs = await durationOf(write(cluster.client))
         assert.ok(tookMs < limitMs, `${tookMs} ms`)
       }))
+
+test('a transaction waits only once for a holder that hangs in both of its shards', () =>
+  withShards(1, ['m'], async ({ client: db }) => {
+    // A router that has seen the conflict waits in that shard first.
+    await hangAfter(db, 1, ['a/stock', 'z/order'])
+    const tookMs = await durationOf(WAITERS['cross-shard transaction'](db))
+    assert.ok(tookMs < 2_000, `${tookMs} ms`)
+  }))
 
 for (const isExactlyOnce of [false, true])
   test(`only a write that changes a key ends the turn that it passes${isExactlyOnce ? ', exactly once' : ''}`, () =>
