@@ -103,15 +103,15 @@ export class CollectionClient {
     )
     const { services, memory, remainingMs } = exchange
     if (cluster !== '' && cluster !== services.clusterIdentity()) throw new FlotillaError(clusterReplaced())
+    const mayWrite = access === 'write' || access === 'transaction'
     if (!isRead(method, call[0])) {
-      if (access === 'read' || access === 'list')
-        throw new FlotillaError(errorValue('PERMISSION_DENIED', 'this route must not write'))
+      if (!mayWrite) throw new FlotillaError(errorValue('PERMISSION_DENIED', 'this route must not write'))
       exchange.mayHaveWritten = true
     }
     if (access === 'read' || access === 'write') memory.pool.shrinkTo(memory, bodyBytes)
     else if (access === 'list' && memory.bytes > LIMITS.batchAnswerBytesMax) throw pageTooLarge()
     const own = call.at(-1) as CallOptions
-    const isShared = isRegistration(method, call[0])
+    const isShared = mayWrite && isRegistration(method, call[0])
     const options = exchange.callOptions({
       ...own,
       timeoutMs: Math.min(own.timeoutMs ?? remainingMs, remainingMs),
