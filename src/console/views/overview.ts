@@ -21,6 +21,7 @@ import { card, greyedIfStale, heading, shown, storeLink, storeState, withCommand
 import { bytes, count, plural, rate, seconds, span } from '../parts/format.ts'
 import { visible } from '../parts/kv/keys.ts'
 
+const HEADLINE_FINDINGS_MAX = 5
 const EVENTS_SHOWN = 12
 /** One move emits about fifty events, which become a single row. */
 const EVENTS_LOADED = 300
@@ -213,8 +214,11 @@ function statusSummary(status: Status, ageSeconds: number | undefined): VirtualN
   const { shards, operators, placement } = status
   const [tone, words] = clusterState(status, ageSeconds)
   const findings = groupFindings(status.findings ?? [])
-  const first = findings.find(({ severity }) => severity !== 'info')
-  const headline = first === undefined ? status.health.replace(/^\w+(?=:)/, words) : `${words}: ${first.message}`
+  const stated = findings.filter(({ severity }) => severity !== 'info').slice(0, HEADLINE_FINDINGS_MAX)
+  const headline =
+    stated.length === 0
+      ? status.health.replace(/^\w+(?=:)/, words)
+      : `${words}: ${stated.map(({ message }) => message).join('; ')}`
   return h(
     'div.sentence',
     { class: tone, role: 'status' },
@@ -227,7 +231,7 @@ function statusSummary(status: Status, ageSeconds: number | undefined): VirtualN
         h(
           'p.finding',
           h('code', visible(code)),
-          code === first?.code ? ` ${severity}: see above. ` : ` ${severity}: ${visible(message)}. `,
+          ` ${severity}: ${stated.some((each) => each.code === code) ? 'see above' : visible(message)}. `,
           withCommands(advice.filter((each) => each !== status.next).join(' ')),
         ),
       ),
