@@ -413,7 +413,9 @@ function shorten(queue: ReservationList, holder: Reservation, nowMs: number): vo
     const spareMs = turn.isOptional ? LAST : (turn.deadlineMs - nowMs) / 2
     // The waiter may already have waited for the same holder in another shard.
     const sinceMs = Math.max(turn.startedMs, (holder.turn?.startedMs ?? 0) + holder.waitedMs)
-    const limitMs = Math.min(sinceMs + (holder.turn?.patienceMs ?? 0), nowMs + spareMs)
+    // Nothing shows that an open turn will be used, however old its request was.
+    const patienceMs = holder.isOpen ? 0 : (holder.turn?.patienceMs ?? 0)
+    const limitMs = Math.min(sinceMs + patienceMs, nowMs + spareMs)
     holder.untilMs = Math.min(holder.untilMs, Math.max(sinceMs + PATIENCE_MS, limitMs))
   }
 }

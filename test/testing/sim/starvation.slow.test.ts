@@ -22,11 +22,15 @@ function boundMs({ workload, victim, callers, roundTripMs, hasDeadHolder }: Pair
   return baseMs + roundTripMs * (ROUND_TRIPS + (isSerial(workload) ? ROUND_TRIPS_PER_CALLER * callers : 0))
 }
 
-test('a put that follows a younger turn holds back no older one', async () => {
-  const pair = drawPair(271_040, 'put')
-  assert.deepEqual([pair.workload, pair.roundTripMs, pair.callers], ['transfers', 150, 3])
-  assert.ok((await playPair(pair)) <= boundMs(pair))
-})
+for (const [name, seed, victim, workload] of [
+  ['a put that follows a younger turn holds back no older one', 271_040, 'put', 'transfers'],
+  ['an unused open turn behind a dead holder lapses', 884_217, 'slow transaction in several shards', 'scanners'],
+] as const)
+  test(name, async () => {
+    const pair = drawPair(seed, victim)
+    assert.equal(pair.workload, workload)
+    assert.ok((await playPair(pair)) <= boundMs(pair))
+  })
 
 for (const victim of Object.keys(VICTIMS) as Pair['victim'][])
   test(`a busy workload does not starve: ${victim}`, async () => {
