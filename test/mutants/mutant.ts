@@ -332,7 +332,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   totals: ['test/recipes/collection/totals.test.ts'],
   'partition routes': ['test/features/collections/partitions.core.test.ts'],
   'transact route': ['test/features/collections/transact.core.test.ts'],
-  'mirrored totals': ['test/tools/backup/restore/totals.slow.test.ts'],
+  'mirrored totals': ['test/tools/transfer/mirror/totals.core.test.ts'],
   locks: ['test/recipes/locks.test.ts', 'test/recipes/recipes.slow.test.ts'],
   'formats and time': [
     'test/placement/format-upgrade.test.ts',

@@ -9,7 +9,6 @@ import { startFlotilla } from '../../../support/cli/databases.ts'
 import { run } from '../../../support/cli/run.ts'
 import { assertExit } from '../../../support/cli/transfer-target.ts'
 import { newDirectory } from '../../../support/storage/directories.ts'
-import { startProxy } from '../../intercepting-proxy.ts'
 import { COPY, put } from '../log-fixture.ts'
 import { collectionsIn, EXACT, ndjson, startSales, UNREADY } from './totals-fixture.ts'
 
@@ -111,34 +110,4 @@ test('an import with the token of one partition makes only its totals unready', 
   assert.deepEqual(await states(), [EXACT, EXACT, UNREADY])
   assertExit(await run(['collection', 'rebuild', 't/events', '-e', url, '--token', 'all']), 0)
   assert.deepEqual(await states(), ALL_EXACT)
-})
-
-test('the totals of a mirror are not ready, so a write that arrived in part is counted by the rebuild', async (t) => {
-  const { url, b, client, plain } = await startSales(t)
-  const lookalike = { qty: 5, ...JSON.parse(new TextDecoder().decode(await client.get('t/plain/_ix/definition'))) }
-  await plain.put('x/_ix/definition', lookalike)
-  const target = await startFlotilla(t)
-  const { states, plain: mirrored } = collectionsIn(target.client)
-  assertExit(await run(['mirror', url, target.url, '--until-caught-up']), 0)
-  assert.deepEqual([await states(), await mirrored.get('x/_ix/definition')], [[UNREADY, UNREADY, UNREADY], lookalike])
-  await mirrored.build()
-  await target.client.put(`t/${b.prefix}id/3`, '{"tenant":"b","qty":3}')
-  assertExit(await run(['collection', 'rebuild', 't/events', '-e', target.url]), 0)
-  assert.deepEqual(await states(), ALL_EXACT)
-})
-
-test('a mirror into a target that has totals makes them unready before its first write', async (t) => {
-  const { url, b, sell } = await startSales(t)
-  await sell('3', 30)
-  for (const prefix of ['t/', 't/plain/id/', `t/${b.prefix}`]) {
-    const target = await startFlotilla(t)
-    const { states, sell, build } = collectionsIn(target.client)
-    await sell('1', 100)
-    const failures: unknown[] = []
-    const proxy = await startProxy(t, target, () => states().then(unobserved, (error) => void failures.push(error)))
-    assertExit(await run(['mirror', url, proxy.url, '--prefix', prefix, '--replace', '--until-caught-up']), 0)
-    await states()
-    await build()
-    assert.deepEqual([failures, await states()], [[], ALL_EXACT], prefix)
-  }
 })
