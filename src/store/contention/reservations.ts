@@ -22,7 +22,7 @@
  * goes to the first such write that is not much further from its deadline. If it has none, further writes share the
  * turn for as long as it has waited, so they keep half of the time.
  *
- * A holder may be dead or hung, and renewals would not reveal the latter. A first turn therefore lapses once it has lasted
+ * A holder may be dead or hung, and renewals would not reveal the latter. A first or open turn therefore lapses once it has lasted
  * 1.5 s, and blocks a request of that age. A transaction that returns after that is alive, and its next turn is longer. Any
  * turn ends once a write has outwaited it and changed what it read, because its run can no longer commit.
  *
