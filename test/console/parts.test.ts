@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
 import { LIMITS } from '../../src/base/index.ts'
-import { quantile, requestHistogram, since } from '../../src/console/api/latency.ts'
+import { histogramSince, quantile, requestHistogram } from '../../src/console/api/latency.ts'
 import type { Shard } from '../../src/console/api/shapes.ts'
 import { MessageSplitter } from '../../src/console/api/stream.ts'
 import { link, routeOf } from '../../src/console/app/route.ts'
@@ -147,11 +147,11 @@ test('quantiles are computed from the difference between two samples', () => {
   const before = requestHistogram(`${series([10, 10, 10])}\n${other}`)
   const after = requestHistogram(`${series([20, 110, 110])}\n${other}`)
   assert.ok(before !== undefined && after !== undefined)
-  const recent = since(before, after)
+  const recent = histogramSince(before, after)
   assert.equal(recent.get(Number.POSITIVE_INFINITY), 100)
   assert.equal(quantile(recent, 0.05), 0.0005)
   assert.ok(Math.abs((quantile(recent, 0.55) ?? 0) - 0.0055) < 1e-9)
-  assert.equal(quantile(since(after, after), 0.5), undefined)
+  assert.equal(quantile(histogramSince(after, after), 0.5), undefined)
   assert.equal(requestHistogram(other), undefined)
   const calls = series([1, 2, 3]).replaceAll('http_request', 'embedded_call')
   assert.equal(requestHistogram(`${series([10, 10, 10])}\n${calls}`)?.get(Number.POSITIVE_INFINITY), 13)

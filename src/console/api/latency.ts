@@ -18,7 +18,7 @@ export function requestHistogram(metrics: string): Histogram | undefined {
   return counts.size === 0 ? undefined : new Map([...counts].sort(([a], [b]) => a - b))
 }
 
-export function since(before: Histogram | undefined, after: Histogram): Histogram {
+export function histogramSince(before: Histogram | undefined, after: Histogram): Histogram {
   const difference = new Map<number, number>()
   for (const [bound, value] of after) difference.set(bound, Math.max(0, value - (before?.get(bound) ?? 0)))
   return difference

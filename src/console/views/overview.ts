@@ -1,6 +1,6 @@
 /** The overview: health, key metrics, the key space, stores, operators and recent events. */
 import { allOperators, allShards, allStores, lastEvents, type Responder } from '../api/cluster.ts'
-import { type Histogram, quantile, requestHistogram, since } from '../api/latency.ts'
+import { type Histogram, histogramSince, quantile, requestHistogram } from '../api/latency.ts'
 import type { History, Shard, Status, Store } from '../api/shapes.ts'
 import { clusterState } from '../app/cluster-state.ts'
 import { Loaded } from '../app/loaded.ts'
@@ -94,7 +94,7 @@ class Overview implements Page {
     const before = this.#histogram
     this.#histogram = page === undefined ? undefined : (histogram ?? new Map())
     if (before === undefined || histogram === undefined) return
-    const recent = since(before, histogram)
+    const recent = histogramSince(before, histogram)
     const p50 = quantile(recent, 0.5)
     const p99 = quantile(recent, 0.99)
     if (p50 === undefined || p99 === undefined) return
