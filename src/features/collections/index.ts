@@ -9,7 +9,8 @@
  * - A record is never serialised again. Its text is cut out of the request and spliced into the response.
  * - A request touches only keys under the names that its token covers, except that it reads the master of a partition. A
  *   reading route cannot write, not even the definition.
- * - The cached definitions are only predictions, which each call confirms. Any gateway can serve any request.
+ * - The cached definitions are only predictions, which each write confirms; `text-collection.ts` has the rule for reads. Any
+ *   gateway can serve any request.
  *
  * The routes are not available in `POST /calls`, whose only user is the JavaScript client, which runs collections itself.
  */

@@ -126,8 +126,12 @@ export async function handle<Name extends Action>(
 
 /** Each partition after the first counts as an operation, also if the request fails later. */
 function chargeEachPartition(exchange: Exchange): () => void {
-  let parts = 0
-  return () => chargeOperations(exchange, Math.min(2, ++parts))
+  let isFirst = true
+  return () => {
+    // `chargeOperations` deducts the one that admission has counted.
+    if (!isFirst) chargeOperations(exchange, 2)
+    isFirst = false
+  }
 }
 
 function recordJson<Item extends { readonly id: string; readonly value: string }>({ value, ...rest }: Item): string {
