@@ -166,12 +166,12 @@ class Run {
     })
     const isForeign = hasForeignType(records, { ...definition, fixed, ...range })
     if (pages === undefined) {
-      // Besides its default, an index may have only stale entries, of any type.
+      // Besides its default, an index may have only stale entries, of any type. Those that a transaction has deleted count too.
       const fallback = definition.defaults?.[fields[0] ?? '']
       const isEmpty = records
         .values()
         .every((record) => tuplesOf(record, definition).every(([first]) => first === fallback))
-      assert(isForeign || (isEmpty && this.#hasStaleEntries), JSON.stringify(query))
+      assert(isForeign || (isEmpty && (this.#hasStaleEntries || isTransaction)), JSON.stringify(query))
       this.outcomes.add('rejected')
       return
     }
