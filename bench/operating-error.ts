@@ -6,6 +6,9 @@ export class OperatingError extends Error {
   override readonly name = 'OperatingError'
 }
 
+/** A call succeeded, but its result contradicts the acknowledged writes. */
+export class WrongResult extends OperatingError {}
+
 /** An OperatingError, or a system, NATS or Flotilla error with a code. */
 export function isOperatingError(error: unknown): error is Error {
   if (!(error instanceof Error)) return false

@@ -3,7 +3,7 @@
  * reads. It has no clock and draws from the random source that it is given, so it also runs in virtual time.
  */
 import { present, type SeededRandom } from '../../src/base/index.ts'
-import { OperatingError } from '../operating-error.ts'
+import { WrongResult } from '../operating-error.ts'
 import { type Order, orderMaker } from './orders.ts'
 
 export const PAGE_ORDERS = 20
@@ -35,9 +35,6 @@ export interface ShopSize {
   readonly orders: number
   readonly customers: number
 }
-
-/** A call succeeded, but its result contradicts the acknowledged writes. */
-export class WrongResult extends OperatingError {}
 
 export class Shop {
   readonly #store: OrderStore

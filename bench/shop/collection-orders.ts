@@ -1,7 +1,8 @@
 /** The shop's operations on a `Collection`, which maintains the same two indexes as the hand-written variant. */
 import type { Client } from '../../src/index.ts'
 import { Collection } from '../../src/recipes/index.ts'
-import { type OrderStore, PAGE_ORDERS, WrongResult } from './application.ts'
+import { WrongResult } from '../operating-error.ts'
+import { type OrderStore, PAGE_ORDERS } from './application.ts'
 import { advanced, type Order, padded } from './orders.ts'
 
 /** The definition sorts just below the customer index, and shares its first shard. */

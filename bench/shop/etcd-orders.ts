@@ -1,7 +1,8 @@
 /** The shop's operations on etcd, with Flotilla's keys, through the optional npm package `etcd3`. */
 import type { HttpEndpoint } from '../http/index.ts'
+import { WrongResult } from '../operating-error.ts'
 import { loadPackage } from '../optional-packages.ts'
-import { type ConnectedOrders, PAGE_ORDERS, WrongResult } from './application.ts'
+import { type ConnectedOrders, PAGE_ORDERS } from './application.ts'
 import { advanced, customerPrefix, type Order, type Row, recordKey, rowsOf, statusKey } from './orders.ts'
 
 interface Range {

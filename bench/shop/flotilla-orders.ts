@@ -1,6 +1,7 @@
 /** The shop's operations on a Flotilla client, written as the manual advises. */
 import type { Client, SnapshotView } from '../../src/index.ts'
-import { type OrderStore, PAGE_ORDERS, WrongResult } from './application.ts'
+import { WrongResult } from '../operating-error.ts'
+import { type OrderStore, PAGE_ORDERS } from './application.ts'
 import { advanced, customerPrefix, type Order, recordKey, rowsOf, statusKey } from './orders.ts'
 
 /** A client or a snapshot. */

@@ -1,7 +1,9 @@
 /** The shop's operations on MongoDB: one collection with two indexes, through the optional npm package `mongodb`. */
+
+import { WrongResult } from '../operating-error.ts'
 import { loadPackage } from '../optional-packages.ts'
 import type { RunningMongodb } from '../systems/index.ts'
-import { type ConnectedOrders, PAGE_ORDERS, WrongResult } from './application.ts'
+import { type ConnectedOrders, PAGE_ORDERS } from './application.ts'
 import { advanced, type Order } from './orders.ts'
 
 /** An update replaces the version that it has read, which is much cheaper than a transaction. */

@@ -1,10 +1,10 @@
 /** The shop's operations on PostgreSQL: one table with two indexes, through the optional npm package `pg`. */
-import { loadPackage } from '../optional-packages.ts'
-import type { RunningPostgres } from '../systems/index.ts'
-import { type ConnectedOrders, PAGE_ORDERS, WrongResult } from './application.ts'
+
+import { WrongResult } from '../operating-error.ts'
+import type { Pool, Queryable } from '../rounds/index.ts'
+import { type OrderStore, PAGE_ORDERS } from './application.ts'
 import { advanced, type Order } from './orders.ts'
 
-const CONNECTIONS = 20
 const SCHEMA = `
   create table orders (id int primary key, customer int, status text, body json);
   create index on orders (customer, id);
@@ -18,22 +18,7 @@ const STATEMENTS = {
   page: `select body from orders where customer = $1 order by id desc limit ${PAGE_ORDERS}`,
 }
 
-/** The part of the package's interface that the shop needs. */
-interface Queryable {
-  query(query: string | { name: string; text: string; values: unknown[] }): Promise<{ rows: { body: Order }[] }>
-}
-
-interface Pool extends Queryable {
-  connect(): Promise<Queryable & { release(isBroken: boolean): void }>
-  on(event: 'error', listener: () => void): void
-  end(): Promise<void>
-}
-
-export async function postgresOrders({ connection }: RunningPostgres): Promise<ConnectedOrders> {
-  // Idle connections stay open while the other systems are measured.
-  const pool: Pool = new (loadPackage('pg').Pool)({ ...connection, ssl: false, max: CONNECTIONS, idleTimeoutMillis: 0 })
-  // The pool discards an idle connection that fails, and the next query reports a lasting failure.
-  pool.on('error', () => {})
+export async function postgresOrders(pool: Pool): Promise<OrderStore> {
   await pool.query(SCHEMA)
   return {
     create: (order) => run(pool, 'create', order.id, order.customerId, order.status, order),
@@ -55,10 +40,9 @@ export async function postgresOrders({ connection }: RunningPostgres): Promise<C
       }
     },
     page: (customerId) => run(pool, 'page', customerId),
-    close: () => pool.end(),
   }
 }
 
 async function run(on: Queryable, name: keyof typeof STATEMENTS, ...values: unknown[]): Promise<Order[]> {
-  return (await on.query({ name, text: STATEMENTS[name], values })).rows.map(({ body }) => body)
+  return (await on.query<{ body: Order }>({ name, text: STATEMENTS[name], values })).rows.map(({ body }) => body)
 }

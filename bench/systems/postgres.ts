@@ -17,7 +17,7 @@ const NOBODY = { uid: 65_534, gid: 65_534 }
 const DEBIAN_VERSIONS = '/usr/lib/postgresql'
 const QUORUM_QUERY = "select count(*) from pg_stat_replication where sync_state = 'quorum'"
 
-export interface RunningPostgres {
+interface RunningPostgres {
   /** The primary. */
   readonly connection: {
     readonly host: string

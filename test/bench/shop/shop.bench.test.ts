@@ -1,12 +1,13 @@
 /** The shop's operations keep records and indexes in step, and its benchmark reports no rate for a wrong result. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type OrderStore, PAGE_ORDERS, Shop, WrongResult } from '../../../bench/shop/application.ts'
+import { WrongResult } from '../../../bench/operating-error.ts'
+import { cellsOf, measureRound, type Round, ratioCellsOf } from '../../../bench/rounds/index.ts'
+import { type OrderStore, PAGE_ORDERS, Shop } from '../../../bench/shop/application.ts'
 import { COLLECTION_PREFIXES, collectionOrders } from '../../../bench/shop/collection-orders.ts'
 import { splitKeys } from '../../../bench/shop/contenders.ts'
 import { flotillaOrders } from '../../../bench/shop/flotilla-orders.ts'
 import { KEY_PREFIXES, type Order, orderMaker, rowsOf } from '../../../bench/shop/orders.ts'
-import { cellsOf, measureRound, type Round, ratioCellsOf } from '../../../bench/shop/shop-command.ts'
 import { SeededRandom } from '../../../src/base/index.ts'
 import { Collection } from '../../../src/recipes/index.ts'
 import { TestCluster } from '../../support/cluster/test-cluster.ts'
@@ -28,12 +29,11 @@ async function measureFake(changes: Partial<OrderStore>): Promise<Round> {
   }
   const shop = new Shop(store, SIZE, new SeededRandom(1))
   await shop.load(1)
-  const run = shop.run.bind(shop)
-  shop.run = (operation) => {
+  const operation = () => {
     nowMs += 10
-    return run(operation)
+    return shop.run(shop.draw())
   }
-  return await measureRound(shop, 1, 1000, { nowMs: () => nowMs })
+  return await measureRound(operation, 1, 1000, { nowMs: () => nowMs })
 }
 
 test('on Flotilla, the keys are exactly the rows of the orders', () =>
