@@ -7,6 +7,7 @@ import { addEmbedded } from './embedded/index.ts'
 import { addFeatures } from './features/index.ts'
 import { addLarge } from './large/index.ts'
 import type { ValueKind } from './load/index.ts'
+import { addMetering } from './metering/index.ts'
 import { isOperatingError } from './operating-error.ts'
 import { type OverloadOptions, overloadCommand } from './overload/index.ts'
 import { addPrimitives } from './primitives/index.ts'
@@ -87,6 +88,7 @@ export async function runProgram(words: readonly string[], context: RunContext):
   addEmbedded(program, `${context.command} ${words.join(' ')}`, context.print)
   addFeatures(program, `${context.command} ${words.join(' ')}`, context.print)
   addLarge(program, context.print)
+  addMetering(program, `${context.command} ${words.join(' ')}`, context)
   addPrimitives(program, context.print)
   addShop(program, `${context.command} ${words.join(' ')}`, context)
   addTenants(program, context.print)

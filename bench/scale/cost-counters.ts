@@ -11,6 +11,7 @@ const COST_NAMES = [
   'mainThreadUs',
   'brokerUs',
   'brokerBytes',
+  'logEntries',
   'raftMessages',
   'frames',
   'turns',
@@ -38,6 +39,7 @@ async function metricCounters({ metricsUrls }: RunningFlotilla) {
   const request = { headers: { connection: 'close' }, signal: AbortSignal.timeout(SCRAPE_TIMEOUT_MS) }
   const pages = await Promise.all(metricsUrls.map(async (url) => (await fetch(url, request)).text()))
   return {
+    logEntries: total(pages, 'raft_log_entries_total'),
     raftMessages: total(pages, 'raft_messages_sent_total'),
     frames: total(pages, 'transport_frames_sent_total'),
     turns: total(pages, 'flotilla_loop_turns_total'),

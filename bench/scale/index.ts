@@ -1,4 +1,5 @@
 /** `bench scale`: compares Flotilla with its own baseline under many shards, a slow disk and store failures. */
+export { costsOf } from './cost-counters.ts'
 export {
   type EndingFigures,
   endingVerdicts,

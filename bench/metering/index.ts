@@ -1,0 +1,3 @@
+/** `bench metering`: ingest of events with daily totals, beside PostgreSQL. */
+
+export { addMetering } from './metering-command.ts'
