@@ -125,6 +125,22 @@ export const BENCH_COMMANDS: readonly BenchCommand[] = [
     ],
   },
   {
+    name: 'metering',
+    description: 'measure the ingest of events with a time index and daily totals, beside PostgreSQL',
+    options: [
+      ['--systems <list>', 'systems to measure'],
+      ['--stores <list>', 'numbers of stores'],
+      ['--shards <n>', 'number of shards of each cluster'],
+      ['--callers <list>', 'numbers of concurrent callers that send single events'],
+      ['--batch-callers <list>', 'numbers of concurrent callers that send batches'],
+      ['--rounds <n>', 'number of measurements per system and number of callers'],
+      ['-d, --duration <time>', 'duration of each measurement'],
+      ['--run-in <time>', 'load on each system before the first round'],
+      ['--dir <path>', 'directory for temporary data'],
+      ['--json <file>', 'also write the results as JSON'],
+    ],
+  },
+  {
     name: 'primitives',
     description: 'measure counters, lock handoff, queues and state machines under contention, beside etcd and Redis',
     options: [
