@@ -92,8 +92,11 @@ export interface KvStore {
   approximateBytes(range: EngineRange): Promise<number>
   /** Reclaims deleted and overwritten data that no snapshot or iterator holds. May take seconds. */
   compact(range: EngineRange): Promise<void>
-  /** Moves completed writes from the write-ahead log into table files, where a loss cannot go undetected. */
-  settle(): Promise<void>
+  /**
+   * Moves completed writes from the write-ahead log into table files, where a loss cannot go undetected. Unless it is urgent,
+   * it may also wait for a running compaction.
+   */
+  settle(urgency?: 'urgent'): Promise<void>
   /** Waits for running work. No call is allowed afterwards. */
   close(): Promise<void>
 }

@@ -391,7 +391,8 @@ export class OverlayDataStore implements DataStore {
     this.#passesOn = false
     try {
       this.#parts.corruption.persist()
-      if (passesOn) await this.#kv.settle()
+      // The children of a split serve nothing until this flush has ended.
+      if (passesOn) await this.#kv.settle('urgent')
       const batch = this.#kv.batch()
       await fillBatch(batch, frozen, this.#metadataFilter, this.#parts.ledger, this.#parts.pause)
       this.#groups.addToBatch(batch, states)

@@ -87,8 +87,8 @@ export class ChecksummedKvStore implements KvStore {
     return ifOwner(this.ownership, () => this.#kv.compact(range))
   }
 
-  settle(): Promise<void> {
-    return ifOwner(this.ownership, () => this.#kv.settle())
+  settle(urgency?: 'urgent'): Promise<void> {
+    return ifOwner(this.ownership, () => this.#kv.settle(urgency))
   }
 
   close(): Promise<void> {

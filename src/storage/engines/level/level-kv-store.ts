@@ -25,7 +25,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
-import { assert, isError, present } from '../../../base/index.ts'
+import { assert, isError, present, SerialQueue } from '../../../base/index.ts'
 import { DataStoreError, type ViewHolder } from '../../data-store.ts'
 import { tableBytesFor } from '../../disk/file-sizes.ts'
 import { removeOwnFiles } from '../../files/index.ts'
@@ -119,6 +119,7 @@ export class LevelKvStore implements KvStore {
   readonly #reads: LevelReads
   readonly #writeBufferBytes: number
   readonly #batchOwner: BatchOwner
+  readonly #settlements = new SerialQueue()
   /** An empty batch for the next caller. */
   #spare: BatchHooks | undefined
   #hasFailedWrite = false
@@ -388,29 +389,53 @@ export class LevelKvStore implements KvStore {
   }
 
   /** Flushes the memtable. LevelDB does that before any compaction, even of an empty range. */
-  settle(): Promise<void> {
-    return this.#compact(NO_KEYS, 'write a table')
+  settle(urgency?: 'urgent'): Promise<void> {
+    return urgency === undefined ? this.#compact(NO_KEYS, 'write a table') : this.#settleUrgently()
   }
 
-  /** Holds the write gate until the compaction has rotated the memtable, which shows as a new write-ahead log. */
-  async #compact({ start, end }: EngineRange, action: string): Promise<void> {
-    const newestLog = async (): Promise<number> => (await logNumbers(this.#level.location)).at(-1) ?? 0
-    let compaction: Promise<void> | undefined
+  async #compact(range: EngineRange, action: string): Promise<void> {
     try {
-      await this.#verifier?.expectCompaction({ start, end })
-      await this.#coordinator.write([], async () => {
-        const before = await newestLog()
-        compaction = this.#handle.use(() => this.#level.compactRange(start, end))
-        const ended = compaction.then(() => true)
-        for (let delayMs = 1; !(await Promise.race([ended, sleep(delayMs, false)])); delayMs++)
-          if ((await newestLog()) > before) return
-      })
-      await compaction
+      await this.#verifier?.expectCompaction(range)
+      await (await this.#startCompaction(range)).ended
       // The links of the inputs keep their space in use.
       await this.#verifier?.inputsChecked()
     } catch (error) {
       throw engineError(error, action)
     }
+  }
+
+  /**
+   * LevelDB interrupts a running compaction to write the memtable, but the request then waits for it, which can take many
+   * seconds. This returns as soon as the memtable's log is gone. Only one such request occupies the thread pool at a time.
+   */
+  #settleUrgently(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const request = async (): Promise<void> => {
+        const { ended, rotatedLog } = await this.#startCompaction(NO_KEYS)
+        await this.#pollLogs(ended, ([oldest = 0]) => oldest > rotatedLog)
+        resolve()
+        await ended
+      }
+      this.#settlements.run(request).catch((error: unknown) => reject(engineError(error, 'write a table')))
+    })
+  }
+
+  /** Holds the write gate until the compaction has rotated the memtable, which shows as a new write-ahead log. */
+  async #startCompaction({ start, end }: EngineRange): Promise<{ ended: Promise<void>; rotatedLog: number }> {
+    const compaction = { ended: Promise.resolve(), rotatedLog: 0 }
+    await this.#coordinator.write([], async () => {
+      compaction.rotatedLog = (await logNumbers(this.#level.location)).at(-1) ?? 0
+      compaction.ended = this.#handle.use(() => this.#level.compactRange(start, end))
+      await this.#pollLogs(compaction.ended, (logs) => (logs.at(-1) ?? 0) > compaction.rotatedLog)
+    })
+    return compaction
+  }
+
+  /** Resolves when the numbers of the write-ahead logs satisfy `isDone`, or with the compaction. */
+  async #pollLogs(compaction: Promise<void>, isDone: (logs: readonly number[]) => boolean): Promise<void> {
+    const ended = compaction.then(() => true)
+    for (let delayMs = 1; !(await Promise.race([ended, sleep(delayMs, false)])); delayMs++)
+      if (isDone(await logNumbers(this.#level.location))) return
   }
 
   async close(): Promise<void> {

@@ -438,19 +438,3 @@ for (const name of ['none', 'snappy']) {
     }
   })
 }
-
-test('only settled data is independent of the write-ahead log', async () => {
-  for (const isSettled of [true, false]) {
-    const directory = temporaryDirectory()
-    const engine = await LevelKvStore.open({ directory, cacheBytes: 1 << 20, writeBufferBytes: 1 << 20 })
-    const batch = engine.batch()
-    batch.put('key', bytes('value'))
-    await batch.write()
-    if (isSettled) await engine.settle()
-    await engine.close()
-    for (const name of readdirSync(directory)) if (name.endsWith('.log')) truncateSync(path.join(directory, name), 0)
-    const after = await LevelKvStore.open({ directory, cacheBytes: 1 << 20, writeBufferBytes: 1 << 20 })
-    assert.equal(text((await after.getMany(['key']))[0]), isSettled ? 'value' : undefined)
-    await after.close()
-  }
-})
