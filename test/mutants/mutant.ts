@@ -127,6 +127,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   reopening: ['test/storage/engines/level/reopener.core.test.ts'],
   'corrupt tables': [
     'test/storage/engines/level/read-verifier.test.ts',
+    'test/storage/engines/level/settle.test.ts',
     'test/storage/integrity/running-corruption.core.test.ts',
   ],
   'data store': [

@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict'
 import { readFileSync, writeSync } from 'node:fs'
-import { TRUST_MS } from '../../../src/storage/engines/level/read-verifier.ts'
 import { type Compression, openDataStore } from '../../../src/storage/index.ts'
 import { text } from '../../support/bytes.ts'
 import { testClock } from '../../support/clocks/real-clock.ts'
@@ -21,19 +20,19 @@ export interface FlipTask {
 }
 
 const { directory, setting, file, flips, keys, values }: FlipTask = JSON.parse(readFileSync(0, 'utf8'))
-let agedMs = 0
 const store = await openDataStore({
   engine: { kind: 'classic-level', directory, compression: await compressionOf(setting) },
   overlayBytes: 32 << 20,
   cacheBytes: 0,
-  clock: { ...testClock, nowMs: () => agedMs },
+  clock: { ...testClock, nowMs: () => 0 },
   onFatal: () => {},
 })
 store.setScrubRate(0)
+// No check may be trusted afterwards.
+await store.getMany(keys)
 for (const [number, { offset, bit }] of flips.entries()) {
   writeSync(1, `${number}\n`)
   flipBit(file, offset, bit)
-  agedMs += TRUST_MS
   const view = store.pin({ start: '', end: undefined })
   const read = await view.getMany(keys).catch((error: unknown) => assert.ok(withCode('DAMAGED')(error), String(error)))
   await view.close()

@@ -6,11 +6,10 @@ import type { FileHandle } from 'node:fs/promises'
 import { syncBuiltinESMExports } from 'node:module'
 import path from 'node:path'
 import { describe, type TestContext, test } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { ClassicLevel } from 'classic-level'
 import { SeededRandom } from '../../../src/base/index.ts'
 import { FlotillaError, openStore } from '../../../src/index.ts'
-import { encodeVarint } from '../../../src/storage/engines/level/block.ts'
+import { decodeFooter, encodeVarint } from '../../../src/storage/engines/level/block.ts'
 import { LevelKvStore } from '../../../src/storage/engines/level/index.ts'
 import { ReadVerifier, TRUST_MS } from '../../../src/storage/engines/level/read-verifier.ts'
 import {
@@ -20,7 +19,7 @@ import {
   openDataStore,
   UNKNOWN_GROUP,
 } from '../../../src/storage/index.ts'
-import { DATA_RANGE } from '../../../src/storage/layout.ts'
+import { DATA_RANGE, engineKey } from '../../../src/storage/layout.ts'
 import { RecordCounter } from '../../../src/storage/sampling/record-counter.ts'
 import { poll } from '../../../tools/dev/cluster/poll.ts'
 import { bytes, text } from '../../support/bytes.ts'
@@ -48,7 +47,7 @@ interface Running {
   readonly store: DataStore
   readonly engine: LevelKvStore
   readonly directory: string
-  /** Ends the trust in all checks so far. */
+  /** Ends the trust in the checks of indexes and in measurements of the disk. */
   age(): void
   /** Starts to contain corruption. */
   watchLosses(): (key: string) => boolean
@@ -121,12 +120,11 @@ for (const setting of ['none', 'snappy'] as const) {
       assert.deepEqual((await store.getMany([keyOf(500)])).map(text), [valueFor(500, 'new')])
     })
 
-    test('a block that was verified is verified again, and its loss is reported', async (t) => {
-      const { store, directory, age, watchLosses } = await running(t, setting)
+    test('a block that was just verified is verified again, and its loss is reported', async (t) => {
+      const { store, directory, watchLosses } = await running(t, setting)
       const isLost = watchLosses()
       assert.deepEqual((await store.getMany([HIT])).map(text), [valueFor(1_000, 'new')])
       hideKey(directory)
-      age()
       assert.deepEqual((await store.getMany([keyOf(500)])).map(text), [valueFor(500, 'new')])
       await assert.rejects(store.getMany([HIT]), isDamaged)
       await poll('the loss is reported', 30_000, () => isLost(HIT))
@@ -171,13 +169,37 @@ for (const setting of ['none', 'snappy'] as const) {
   })
 }
 
-test('a get fails if the filter hides its key', async (t) => {
-  const { store, directory } = await running(t, 'none', ['new'])
+/** Gives the first filters of the newest table, which cover `HIT`, sixteen probes and few bits. */
+function corruptFilter(directory: string): string {
   const { file, offset, bytes: length } = blocksOf(directory).at(-1) ?? assert.fail('no block')
   const fd = fs.openSync(file, 'r+')
-  fs.writeSync(fd, Buffer.alloc(2_000), 0, 2_000, offset + length + 5)
+  fs.writeSync(fd, Buffer.alloc(2_000, 16), 0, 2_000, offset + length + 5)
   fs.closeSync(fd)
-  await assert.rejects(store.getMany([HIT]), isDamaged)
+  return file
+}
+
+for (const [versions, wrong] of [
+  [['new'], 'hides its key'],
+  [['old', 'new'], 'exposes an older version'],
+] as const) {
+  for (const wasRead of [false, true]) {
+    test(`a get fails if the filter ${wrong}${wasRead ? ' just after a read' : ''}`, async (t) => {
+      const { store, directory } = await running(t, 'snappy', [...versions])
+      if (wasRead) assert.deepEqual((await store.getMany([HIT])).map(text), [valueFor(1_000, 'new')])
+      corruptFilter(directory)
+      await assert.rejects(store.getMany([HIT]), isDamaged)
+    })
+  }
+}
+
+test('a corrupt filter in the input of a compaction fails only the reads that may have used it', async (t) => {
+  const { engine, directory } = await running(t, 'none')
+  const view = engine.snapshot([DATA_RANGE])
+  t.after(() => view.close())
+  corruptFilter(directory)
+  await engine.compact(DATA_RANGE)
+  await assert.rejects(view.getMany([engineKey(HIT)]), isDamaged)
+  assert.notEqual((await engine.getMany([engineKey(HIT)]))[0], undefined)
 })
 
 for (const kind of ['get', 'scan']) {
@@ -186,6 +208,22 @@ for (const kind of ['get', 'scan']) {
     await store.getMany(KEYS)
     const { file, offset } = blockWith(directory, valueFor(1_000, 'new'))
     flipBit(file, fs.readFileSync(file).lastIndexOf(encodeVarint(offset)) + encodeVarint(offset).length - 1, 6)
+    const read = kind === 'get' ? store.getMany([HIT]) : store.scan({ ...PAGE, start: HIT, end: `${HIT}\0` })
+    await assert.rejects(read, isDamaged)
+  })
+}
+
+for (const kind of ['get', 'scan']) {
+  test(`an uncompressed index that sends a ${kind} to another block is found, even if it was just verified`, async (t) => {
+    const { store, directory } = await running(t, 'none', ['new'])
+    await store.getMany(KEYS)
+    const { file } = blockWith(directory, valueFor(1_000, 'new'))
+    const { index = assert.fail('no footer') } = decodeFooter(fs.readFileSync(file).subarray(-48), Infinity) ?? {}
+    const table = fs.readFileSync(file)
+    // All separators now sort below the keys, so a seek ends at once.
+    const block = table.subarray(index.offset, index.offset + index.bytes)
+    for (let at = block.indexOf('\xe9'); at >= 0; at = block.indexOf('\xe9', at + 1))
+      flipBit(file, index.offset + at, 1)
     const read = kind === 'get' ? store.getMany([HIT]) : store.scan({ ...PAGE, start: HIT, end: `${HIT}\0` })
     await assert.rejects(read, isDamaged)
   })
@@ -231,9 +269,8 @@ test('on a nearly full disk, a write that can start a merge waits until levels 0
 })
 
 test('a count that is taken in steps does not pass a hidden key', async (t) => {
-  const { engine, directory, age } = await running(t, 'none')
+  const { engine, directory } = await running(t, 'none')
   hideKey(directory)
-  age()
   const counter = new RecordCounter(engine)
   // 1,500 records cover the key, but end before the range does.
   const mark = { version: 1, sequence: 1, writtenBytes: 0, deletedBytes: 0, unflushedBytes: 0 }
@@ -273,14 +310,13 @@ test('a nearly full disk has no links to the inputs of a compaction, unless they
 
 test('reads and writes wait for the check of a compaction', async (t) => {
   const { store, engine, directory } = await running(t, 'none')
-  const prototype = await fileHandlePrototype(hideKey(directory))
-  // Holds the checks of whole tables, which have the only long reads.
-  const held = new Set<FileHandle>()
+  hideKey(directory)
+  const held = new Set<string>()
   const { promise: released, resolve: release } = Promise.withResolvers<void>()
-  const { read } = prototype
-  t.mock.method(prototype, 'read', async function (this: FileHandle, ...call: [Buffer, number, number, number]) {
-    if (call[2] > 256 * 1024 && held.add(this)) await released
-    return await Reflect.apply(read, this, call)
+  const { open } = fs.promises
+  t.mock.method(fs.promises, 'open', async (file: string, flags: string) => {
+    if (file.includes('level.unverified') && held.add(file)) await released
+    return await open(file, flags)
   })
   const compaction = engine.compact(DATA_RANGE)
   await poll('both inputs are being checked', 30_000, () => held.size >= 2)
@@ -336,19 +372,18 @@ test('a tombstone that corruption has moved beyond its table deletes no key unno
 })
 
 test('a Raft snapshot fails if a table becomes corrupt during its export', async (t) => {
-  const { store, directory, age } = await running(t, 'none')
+  const { store, directory } = await running(t, 'none')
   let chunks = 0
   await exportAll(store, () => chunks++)
   // At the last chunk, because a worker, unlike this thread, does not verify what it reads.
   const corrupt = (): void => {
     if (--chunks === 0) hideKey(directory)
-    age()
   }
   await assert.rejects(exportAll(store, corrupt), isDamaged)
 })
 
 test('a view fails if the index of its saved values hides a key', async (t) => {
-  const { store, directory, age } = await running(t, 'none', ['old'])
+  const { store, directory } = await running(t, 'none', ['old'])
   const open = t.mock.method(LevelKvStore, 'open')
   const view = store.pin(ALL)
   for (const key of KEYS) store.put(1, key, bytes('later'))
@@ -360,7 +395,6 @@ test('a view fails if the index of its saved values hides a key', async (t) => {
   const tables = fs.readdirSync(undo, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.ldb'))
   const file = path.join(undo, tables[0] ?? assert.fail('no table'))
   flipBit(file, fs.readFileSync(file).indexOf(MARK.slice(1)))
-  age()
   await assert.rejects(view.getMany([HIT]), (error: Error) => isDamaged(error.cause))
   await view.close()
   await poll('its files are deleted', 30_000, () => fs.readdirSync(undo).length === 0)
@@ -383,6 +417,8 @@ test('openStore neither misses nor overwrites a key whose table has become corru
   const key = (i: number): string => `${String(i).padStart(3, '0')}${i === 20 ? MARK : ''}`
   const value = Buffer.from(Uint8Array.from({ length: 70_000 }, () => random.below(256)))
   for (let i = 0; i < 800; i++) await db.put(key(i), value)
+  // The record cache does not take values of this size.
+  assert.deepEqual(Buffer.from((await db.get(key(20))) ?? []), value)
   const files = (): string[] =>
     fs.readdirSync(path.join(directory, 'level')).map((name) => path.join(directory, 'level', name))
   const tablesWithKey = () => files().filter((file) => file.endsWith('.ldb') && fs.readFileSync(file).includes(MARK))
@@ -392,8 +428,6 @@ test('openStore neither misses nor overwrites a key whose table has become corru
     for (const file of tables) flipBit(file, fs.readFileSync(file).indexOf(MARK) + 1)
     return tables.length > 0
   })
-  // A scan for a split may just have verified the block.
-  await sleep(TRUST_MS)
   await Promise.all([
     assert.rejects(db.get(key(20)), FlotillaError),
     assert.rejects(db.put(key(20), 'other', { ifAbsent: true }), FlotillaError),

@@ -27,7 +27,7 @@ export const INTERNAL_BYTES = 8
 /** The type of a tombstone. */
 export const DELETION = 0
 /** The compression types. */
-const UNCOMPRESSED = 0
+export const UNCOMPRESSED = 0
 const SNAPPY = 1
 /** A Snappy element of three bytes yields at most 64. */
 export const EXPANSION_MAX = 22

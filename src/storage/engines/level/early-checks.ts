@@ -22,7 +22,7 @@ const RENEWAL_SHARE = 0.8
 const MEASUREMENT_MS = 1_000
 
 export class EarlyChecks {
-  /** For checks that must keep up with the compactions, even if that lengthens the loop's turns. */
+  /** For all checks that must keep up with the compactions. */
   readonly queues = new SerialQueues(CONCURRENT_CHECKS)
   readonly #tables: TableSet
   readonly #clock: Clock
@@ -34,6 +34,7 @@ export class EarlyChecks {
   #merge: Promise<void> | undefined
   /** The input of the last merge that was due. */
   #mergeBytes = 0
+  /** Whether the disk was nearly full when last measured. */
   #lacksRoom = false
   #measuredMs = Number.NEGATIVE_INFINITY
   #busyMs = Number.NEGATIVE_INFINITY
@@ -44,11 +45,6 @@ export class EarlyChecks {
     this.#clock = clock
     this.#trustMs = trustMs
     this.#onDefect = onDefect
-  }
-
-  /** Whether the disk was nearly full when last measured. */
-  get lacksRoom(): boolean {
-    return this.#lacksRoom
   }
 
   /** Call it at each edit of the MANIFEST. */

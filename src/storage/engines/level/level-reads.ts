@@ -74,7 +74,7 @@ export class LevelReads {
       if (snapshot === undefined) this.#handle.release()
     }
     // LevelDB reports a corrupt index as an I/O error, which would stop the store instead of a replica.
-    if (check !== undefined) await check(keys, values instanceof DataStoreError)
+    if (check !== undefined) await check(keys, values instanceof DataStoreError ? 'failed' : values)
     if (values instanceof DataStoreError) throw values
     return values
   }
@@ -264,7 +264,7 @@ class LevelIterator implements EngineIterator {
       if (isError(error) && 'code' in error && error.code === 'LEVEL_ABORTED') return []
       const failure = engineError(error, 'iterate')
       // As for a get. LevelDB reports a skipped block late, so it can be anywhere in the range.
-      if (failure.code === 'IO_ERROR') await this.#check?.([this.#range], true)
+      if (failure.code === 'IO_ERROR') await this.#check?.([this.#range], 'failed')
       throw failure
     } finally {
       this.#reading = undefined

@@ -5,15 +5,19 @@
  *
  * Life cycle of a table:
  * 1. It appears in the MANIFEST, and gets a hard link (`table-set.ts`).
- * 2. After each read, the verifier checks the table's index, its filter and the data blocks that cover the keys. A get
- *    skips a block that the verified filter excludes. These checks are trusted for `TRUST_MS`, as a cache would be.
- * 3. A compaction copies it, unverified, into tables with valid checksums. The verifier then checks all inputs through their
+ * 2. The first read of its range loads verified copies of its index and filter (`verified-table.ts`).
+ * 3. After every read, the verifier checks the data blocks that may have its keys, and the parts of the index and the filter
+ *    that lead to them. A get that has found a value needs neither if only one block may have the key: a wrong turn would
+ *    have found nothing.
+ * 4. A compaction copies it, unverified, into tables with valid checksums. The verifier then checks all inputs through their
  *    links. One altered key can disorder the merge and drop or revive any key of these inputs, so reads of their whole
  *    range wait for the result. So do writes, or the links could fill the disk.
- * 4. If the table is sound, its link is removed. Otherwise that range is fenced until the affected replicas have stopped.
+ * 5. If the table is sound, its link is removed. Otherwise that range is fenced until the affected replicas have stopped.
  *
- * Invariant: a read rejects with DAMAGED if a block of its keys was corrupt `TRUST_MS` earlier, even if that block has
- * since been compacted or excised.
+ * Invariant: a read rejects with DAMAGED if corruption may have changed its result, even if the block has since been
+ * compacted or excised.
+ *
+ * LevelDB does not report when it opens a table and decodes its footer and index, so their check is repeated after `TRUST_MS`.
  *
  * A compaction is not verified if its input has no link: the file system has none, the MANIFEST is unreadable, or the
  * table was created and compacted while the event loop was blocked.
@@ -21,7 +25,7 @@
  * Verifying inputs before their compaction would lose less data, but leaves a gap between the check and the copy, and LevelDB
  * announces no compaction. Only a nearly full disk requires it (`early-checks.ts`).
  */
-import { setTimeout as sleep } from 'node:timers/promises'
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import { type Clock, isError, rangeContains } from '../../../base/index.ts'
 import { DataStoreError } from '../../data-store.ts'
 import type { EngineKey, EngineRange } from '../../kv-store.ts'
@@ -29,28 +33,43 @@ import { engineError } from '../engine-error.ts'
 import { SerialQueues } from '../serial-queues.ts'
 import { EarlyChecks } from './early-checks.ts'
 import { type LiveTable, nameOf } from './manifest.ts'
-import { OpenTables } from './open-tables.ts'
+import { OpenTables, type TablePart } from './open-tables.ts'
 import { rangeBetween } from './stored-keys.ts'
-import { type CheckOptions, checkTable, type Defect, URGENT_STEP_BYTES } from './table-check.ts'
-import { filterHash, mayContain } from './table-filter.ts'
+import { SyncReads } from './sync-reads.ts'
+import {
+  type CheckOptions,
+  checkTable,
+  type Defect,
+  type Pace,
+  type StoredBlock,
+  URGENT_STEP_BYTES,
+} from './table-check.ts'
+import { filterHash } from './table-filter.ts'
 import { whole } from './table-findings.ts'
-import type { TableIndex } from './table-index.ts'
-import { type Span, type TableEvents, TableSet } from './table-set.ts'
+import { type TableEvents, TableSet } from './table-set.ts'
+import { type Dependency, VerifiedTable } from './verified-table.ts'
 
 /** `docs/guarantees.md` states it. */
 export const TRUST_MS = 5_000
-/** Most short checks find their blocks in the page cache, and each needs a turn of the event loop. */
+/** Of the checks on the thread pool. Each needs a turn of the event loop. */
 const CONCURRENT_CHECKS = { short: 32, long: 4 }
+/** The blocks of one read are checked synchronously up to this size, which takes about half a millisecond. */
+const SYNC_BYTES_MAX = 512 * 1024
+/** On the thread pool, more blocks of a range than these are read in steps, instead of one by one. */
 const BLOCKS_PER_SHORT_READ = 4
-/** Reads wait for the check of a compaction, and on a busy machine each of its own waits for a core and for the event loop. */
-const READS_PER_INPUT = 4
+/** In each turn of the event loop, the checks of compactions take as long as all other work has, within these bounds. */
+const INPUT_SLICE_MS = { min: 2, max: 25 }
+const INPUT_STEP_BYTES = 256 * 1024
 /** With short keys, enough for about 100 GB of tables, or 10 GB with Snappy. Beyond that, a read may load an index again. */
 const CACHE_BYTES = 128 * 1024 * 1024
 /** A failed read stops the store, so a check waits this long for a free file descriptor. */
 const DESCRIPTOR_WAIT = { delayMs: 50, attemptsMax: 600 }
 
-/** Rejects with DAMAGED if a completed read of these keys and ranges may be wrong. After a failed read, it trusts no earlier check. */
-export type ReadCheck = (read: readonly (EngineKey | EngineRange)[], hasFailed?: boolean) => Promise<void>
+/** What a get has returned for each key. After a failed read, the verifier trusts no earlier check. */
+type Outcome = readonly (Uint8Array | undefined)[] | 'failed'
+
+/** Rejects with DAMAGED if a completed read of these keys and ranges may be wrong. */
+export type ReadCheck = (read: readonly (EngineKey | EngineRange)[], outcome?: Outcome) => Promise<void>
 
 export interface VerifierEvents extends Omit<TableEvents, 'compacted'> {
   /** A read has met a defect in a live table. */
@@ -70,19 +89,17 @@ const IGNORED: VerifierEvents = {
   corruptInput: () => new Promise(() => {}),
 }
 
-interface Dependency extends Span {
-  /** Set for a get, which consults the filter. */
-  readonly keyHash: number | undefined
-}
-
-/** The parts of a table that have been verified since `sinceMs`. */
-interface Verified {
-  readonly sinceMs: number
-  readonly file: string
-  readonly index: TableIndex
-  readonly filter: Buffer | undefined
-  /** One flag per data block. */
-  readonly blocks: Uint8Array
+/** What one call of a `ReadCheck` depends on in one table. */
+interface TableRead {
+  readonly table: LiveTable
+  /** Undefined until it has been loaded, and if the file is gone. */
+  verified: VerifiedTable | undefined
+  /** The number of keys and ranges that the table overlaps. */
+  lookups: number
+  readonly blocks: Set<number>
+  /** The blocks that a get may have skipped because of the filter. */
+  readonly filtered: Set<number>
+  needsIndex: boolean
 }
 
 interface Compaction {
@@ -103,12 +120,12 @@ export class ReadVerifier {
   readonly #clock: Clock
   readonly #events: VerifierEvents
   readonly #early: EarlyChecks
-  readonly #files = new OpenTables()
+  readonly #files: OpenTables
   readonly #shortChecks = new SerialQueues(CONCURRENT_CHECKS.short)
   readonly #longChecks = new SerialQueues(CONCURRENT_CHECKS.long)
-  readonly #inputChecks = new SerialQueues(CONCURRENT_CHECKS.long)
-  /** By table number, oldest first. An expired entry saves parsing the index again. */
-  readonly #verified = new Map<number, Verified>()
+  readonly #inputOptions: CheckOptions
+  /** By table number, oldest first. */
+  readonly #verified = new Map<number, VerifiedTable>()
   readonly #compactions = new Set<Compaction>()
   readonly #fences: Fence[] = []
   #cachedBytes = 0
@@ -119,6 +136,8 @@ export class ReadVerifier {
   constructor(directory: string, clock: Clock, events = IGNORED) {
     this.#clock = clock
     this.#events = events
+    this.#files = new OpenTables(clock)
+    this.#inputOptions = { pace: timeSlices(clock), syncReads: new SyncReads(clock), stepBytes: INPUT_STEP_BYTES }
     this.tables = new TableSet(directory, {
       truncated: events.truncated,
       compacted: (tables) => this.#checkInputs(tables),
@@ -140,9 +159,7 @@ export class ReadVerifier {
 
   /** Call it before requesting the compaction of a range. */
   async expectCompaction(range: EngineRange): Promise<void> {
-    const inputs: LiveTable[] = []
-    this.tables.overlapping(dependencyOf(range), (table) => inputs.push(table))
-    await this.#early.expect(inputs)
+    await this.#early.expect(this.tables.overlapping(dependencyOf(range)))
   }
 
   /** Returns a verifier for a temporary database, whose defects fail its reads for good. */
@@ -153,10 +170,7 @@ export class ReadVerifier {
   /** Call it when a read or snapshot starts. */
   begin(): ReadCheck {
     const startedAt = this.#lifted
-    return (read, hasFailed = false) => {
-      if (hasFailed) for (const each of read) this.tables.overlapping(dependencyOf(each), (table) => this.forget(table))
-      return this.#verify(read, startedAt)
-    }
+    return (read, outcome) => this.#verify(read, outcome, startedAt)
   }
 
   /** Fails the reads of a range that are running, or that start before `contained` resolves. */
@@ -172,7 +186,7 @@ export class ReadVerifier {
     const verified = this.#verified.get(number)
     if (verified === undefined) return
     this.#verified.delete(number)
-    this.#cachedBytes -= memoryBytesOf(verified)
+    this.#cachedBytes -= verified.memoryBytes
     void this.#files.close(verified.file)
   }
 
@@ -199,25 +213,36 @@ export class ReadVerifier {
     await this.tables.links.removeFolder()
   }
 
-  async #verify(read: readonly (EngineKey | EngineRange)[], startedAt: number): Promise<void> {
-    await this.#whenDescriptorsAllow(() => this.tables.catchUp())
+  async #verify(
+    read: readonly (EngineKey | EngineRange)[],
+    outcome: Outcome | undefined,
+    startedAt: number,
+  ): Promise<void> {
+    if (!this.tables.isCurrent()) await this.#whenDescriptorsAllow(() => this.tables.catchUp())
     // The compactions are unknown then, and an open file would keep the space of their inputs.
     if (this.tables.isAbandoned) await this.#files.closeAll()
-    const touched = new Map<LiveTable, Dependency[]>()
-    const touch = (table: LiveTable, dependency: Dependency): void => {
-      const dependencies = touched.get(table)
-      if (dependencies === undefined) touched.set(table, [dependency])
-      else dependencies.push(dependency)
+    const tableReads = new Map<LiveTable, TableRead>()
+    const lookups = read.map((each) => {
+      const dependency = dependencyOf(each)
+      const tables = this.tables.overlapping(dependency).map((table) => {
+        const tableRead = tableReads.getOrInsertComputed(table, tableReadOf)
+        tableRead.lookups++
+        return tableRead
+      })
+      return { dependency, tables }
+    })
+    const loads: Promise<void>[] = []
+    for (const tableRead of tableReads.values()) {
+      if (outcome === 'failed') this.forget(tableRead.table)
+      tableRead.verified = this.#verified.get(tableRead.table.number)
+      if (tableRead.verified === undefined) loads.push(this.#load(tableRead))
     }
-    for (const each of read) this.tables.overlapping(dependencyOf(each), touch)
-    const checks: Promise<unknown>[] = []
+    if (loads.length > 0) await Promise.all(loads)
+    for (const [i, { dependency, tables }] of lookups.entries())
+      addDependency(tables, dependency, outcome !== 'failed' && outcome?.[i] !== undefined)
+    const checks = this.#checkTables(tableReads.values())
     for (const { range, checked } of this.#compactions)
       if (read.some((each) => meets(each, range))) checks.push(checked)
-    for (const [table, dependencies] of touched) {
-      const verified = this.#trusted(table)
-      if (verified === undefined) checks.push(this.#checkTable(table, dependencies))
-      else checks.push(...this.#checkBlocks(table, verified, dependencies))
-    }
     if (checks.length > 0) await Promise.all(checks)
     if (this.#failure !== undefined) throw this.#failure
     for (const { range, liftedAt } of this.#fences) {
@@ -226,28 +251,32 @@ export class ReadVerifier {
     }
   }
 
-  #trusted({ number }: LiveTable): Verified | undefined {
-    const verified = this.#verified.get(number)
-    return verified !== undefined && this.#clock.nowMs() - verified.sinceMs < TRUST_MS ? verified : undefined
+  #isTrusted({ sinceMs }: VerifiedTable): boolean {
+    return this.#clock.nowMs() - sinceMs < TRUST_MS
   }
 
-  async #checkTable(table: LiveTable, dependencies: readonly Dependency[]): Promise<void> {
-    const verified = await this.#shortChecks.run(
-      async () => this.#trusted(table) ?? this.#checkIndex(table),
-      table.number,
-    )
-    if (verified !== undefined) await Promise.all(this.#checkBlocks(table, verified, dependencies))
+  /** Concurrent reads of a table share one load. */
+  async #load(tableRead: TableRead): Promise<void> {
+    const { table } = tableRead
+    tableRead.verified = await this.#shortChecks.run(async () => {
+      const known = this.#verified.get(table.number)
+      return known !== undefined && this.#isTrusted(known) ? known : await this.#checkIndex(table)
+    }, table.number)
   }
 
   /** Verifies the index and the filter. Returns undefined if the file is gone. */
-  async #checkIndex(table: LiveTable): Promise<Verified | undefined> {
+  async #checkIndex(table: LiveTable): Promise<VerifiedTable | undefined> {
     const sinceMs = this.#clock.nowMs()
     let index = this.#verified.get(table.number)?.index
-    let filter: Buffer | undefined
+    let mappedIndex: StoredBlock | undefined
+    let filter: StoredBlock | undefined
     const exists = await this.#check(table, {
       parsedIndex: index,
-      onFilter: (content) => {
-        filter = content
+      onUncompressedIndex: (block) => {
+        mappedIndex = block
+      },
+      onFilter: (block) => {
+        filter = block
       },
       select: (found) => {
         index = found
@@ -255,11 +284,11 @@ export class ReadVerifier {
       },
     })
     if (!exists || index === undefined) return undefined
-    const verified = { sinceMs, file: this.tables.fileOf(table), index, filter, blocks: new Uint8Array(index.length) }
+    const verified = new VerifiedTable(sinceMs, this.tables.fileOf(table), index, mappedIndex, filter)
     this.forget(table)
     if (!this.tables.live.has(table.number)) return verified
     this.#verified.set(table.number, verified)
-    this.#cachedBytes += memoryBytesOf(verified)
+    this.#cachedBytes += verified.memoryBytes
     for (const number of this.#verified.keys()) {
       if (this.#cachedBytes <= CACHE_BYTES) break
       this.forget({ number })
@@ -267,25 +296,53 @@ export class ReadVerifier {
     return verified
   }
 
-  #checkBlocks(table: LiveTable, verified: Verified, dependencies: readonly Dependency[]): Promise<void>[] {
-    const blocks = unverifiedBlocks(verified, dependencies)
-    if (blocks.length > BLOCKS_PER_SHORT_READ * dependencies.length)
-      return [this.#checkInSteps(table, verified, blocks)]
-    return blocks.map((block) => this.#shortChecks.run(() => this.#checkBlock(table, verified, block)))
+  /** Returns the checks that could not be completed synchronously. */
+  #checkTables(tableReads: Iterable<TableRead>): Promise<unknown>[] {
+    const checks: Promise<unknown>[] = []
+    let syncBytes = 0
+    for (const tableRead of tableReads) {
+      const { table, verified } = tableRead
+      if (verified === undefined) continue
+      const isCached = this.#isCached(table, verified)
+      const isSoundNow = (part: TablePart): boolean => {
+        syncBytes += part.length
+        return isCached && syncBytes <= SYNC_BYTES_MAX && this.#files.isSoundSync(verified.file, part)
+      }
+      if (tableRead.needsIndex) {
+        if (!this.#isTrusted(verified)) checks.push(this.#load(tableRead))
+        const parts = verified.mappedIndex === undefined ? [] : [verified.mappedIndex]
+        for (const block of tableRead.filtered) parts.push(...verified.filterParts(block))
+        for (const part of parts) if (!isSoundNow(part)) checks.push(this.#checkPart(table, verified, part, {}))
+      }
+      const blocks: number[] = []
+      for (const block of tableRead.blocks) if (!isSoundNow(verified.blockPart(block))) blocks.push(block)
+      if (blocks.length > BLOCKS_PER_SHORT_READ * tableRead.lookups)
+        checks.push(this.#checkInSteps(table, verified, blocks))
+      else for (const block of blocks) checks.push(this.#checkBlock(table, verified, block))
+    }
+    return checks
   }
 
-  async #checkBlock(table: LiveTable, verified: Verified, block: number): Promise<void> {
-    const { file, index, blocks: flags } = verified
-    if (flags[block] === 1) return
-    const offset = index.offsetOf(block)
-    // Only the files of cached entries are ever closed.
-    const isCached = !this.#isClosed && !this.tables.isAbandoned && this.#verified.get(table.number) === verified
-    if (isCached && (await this.#files.isSound(file, offset, index.offsetOf(block + 1) - offset))) flags[block] = 1
-    else if (await this.#check(table, { index, select: () => [index.entry(block)] })) flags[block] = 1
+  /** Only the files of cached entries are ever closed, so no other may be kept open. */
+  #isCached({ number }: LiveTable, verified: VerifiedTable): boolean {
+    return !this.#isClosed && !this.tables.isAbandoned && this.#verified.get(number) === verified
+  }
+
+  #checkBlock(table: LiveTable, verified: VerifiedTable, block: number): Promise<void> {
+    const { index } = verified
+    return this.#checkPart(table, verified, verified.blockPart(block), { index, select: () => [index.entry(block)] })
+  }
+
+  /** Unless the part is sound, a check with `options` gives the verdict. By default, it covers the index and the filter. */
+  #checkPart(table: LiveTable, verified: VerifiedTable, part: TablePart, options: CheckOptions): Promise<void> {
+    return this.#shortChecks.run(async () => {
+      if (this.#isCached(table, verified) && (await this.#files.isSound(verified.file, part))) return
+      await this.#check(table, { parsedIndex: verified.index, select: () => [], ...options })
+    })
   }
 
   /** Gives up its queue after each step, so that the check of a long range does not hold up the others. */
-  async #checkInSteps(table: LiveTable, { index, blocks: flags }: Verified, blocks: readonly number[]): Promise<void> {
+  async #checkInSteps(table: LiveTable, { index }: VerifiedTable, blocks: readonly number[]): Promise<void> {
     for (let next = 0; next < blocks.length;) {
       const step: number[] = []
       for (let bytes = 0; next < blocks.length && bytes < URGENT_STEP_BYTES; next++) {
@@ -295,7 +352,6 @@ export class ReadVerifier {
       }
       const select = () => step.map((block) => index.entry(block))
       if (!(await this.#longChecks.run(() => this.#check(table, { index, select })))) return
-      for (const block of step) flags[block] = 1
     }
   }
 
@@ -319,7 +375,7 @@ export class ReadVerifier {
   }
 
   #defectsIn(file: string, table: LiveTable, options: CheckOptions): Promise<readonly Defect[] | undefined> {
-    return this.#whenDescriptorsAllow(() => checkTable(file, table, { ...options, stepBytes: URGENT_STEP_BYTES }))
+    return this.#whenDescriptorsAllow(() => checkTable(file, table, { stepBytes: URGENT_STEP_BYTES, ...options }))
   }
 
   async #whenDescriptorsAllow<Result>(run: () => Result): Promise<Awaited<Result>> {
@@ -339,11 +395,10 @@ export class ReadVerifier {
   #checkInputs(inputs: readonly LiveTable[]): void {
     const keys = inputs.flatMap(({ firstKey, lastKey }) => [firstKey, lastKey]).sort(Buffer.compare)
     const range = rangeBetween(keys[0], keys.at(-1) as Uint8Array)
-    const queues = this.#early.lacksRoom ? this.#early.queues : this.#inputChecks
     const checks = inputs.map(async (table) => {
       this.forget(table)
       try {
-        await queues.run(() => this.#checkInput(table, range))
+        await this.#early.queues.run(() => this.#checkInput(table, range))
       } catch (error) {
         // The output cannot be trusted. The link remains for the next start.
         this.#failure ??= engineError(error, 'verify a compaction')
@@ -358,10 +413,11 @@ export class ReadVerifier {
 
   async #checkInput(table: LiveTable, range: EngineRange): Promise<void> {
     const { links } = this.tables
-    // A compaction does not use filters.
-    const options = { skipsFilter: true, readsMax: this.#early.lacksRoom ? 1 : READS_PER_INPUT }
-    const defects = await this.#defectsIn(links.fileOf(table), table, options)
-    if (defects === undefined || defects.length === 0) return await links.remove([table])
+    const found = (await this.#defectsIn(links.fileOf(table), table, this.#inputOptions)) ?? []
+    // A compaction does not use filters, but a running get may have.
+    const defects = found.filter(({ kind }) => kind !== 'filter')
+    if (defects.length < found.length) await this.fence(rangeBetween(table.firstKey, table.lastKey), Promise.resolve())
+    if (defects.length === 0) return await links.remove([table])
     const contained = this.#events.corruptInput(table, defects, range)
     this.fence(
       range,
@@ -385,20 +441,41 @@ function meets(read: EngineKey | EngineRange, range: EngineRange): boolean {
   return typeof read === 'string' ? rangeContains(range, read) : range.start < read.end && read.start < range.end
 }
 
-function unverifiedBlocks({ index, filter, blocks }: Verified, dependencies: readonly Dependency[]): number[] {
-  const found: number[] = []
-  for (const { start, end, keyHash } of dependencies) {
-    for (let block = index.blocksBelow(start); block < index.length; block++) {
-      const isNeeded =
-        blocks[block] !== 1 &&
-        (keyHash === undefined || filter === undefined || mayContain(filter, index.offsetOf(block), keyHash))
-      if (isNeeded) found.push(block)
-      if (!index.isBelow(block, end)) break
-    }
+/** Reads and writes wait for the check of a compaction. With a fixed amount per turn, that would take seconds in a busy store. */
+function timeSlices(clock: Clock): Pace {
+  let untilMs = Number.NEGATIVE_INFINITY
+  let next: Promise<void> | undefined
+  const startSlice = async (): Promise<void> => {
+    const yieldedMs = clock.nowMs()
+    await nextTurn()
+    const nowMs = clock.nowMs()
+    untilMs = nowMs + Math.min(INPUT_SLICE_MS.max, Math.max(INPUT_SLICE_MS.min, nowMs - yieldedMs))
+    next = undefined
   }
-  return dependencies.length === 1 || found.length < 2 ? found : [...new Set(found)].sort((a, b) => a - b)
+  return async () => {
+    if (clock.nowMs() < untilMs) return
+    next ??= startSlice()
+    await next
+  }
 }
 
-function memoryBytesOf({ index, filter, blocks }: Verified): number {
-  return index.memoryBytes + (filter?.length ?? 0) + blocks.length
+function tableReadOf(table: LiveTable): TableRead {
+  return { table, verified: undefined, lookups: 0, blocks: new Set(), filtered: new Set(), needsIndex: false }
+}
+
+/** Adds what a get or a scan depends on in the tables that it overlaps. */
+function addDependency(tables: readonly TableRead[], dependency: Dependency, isFound: boolean): void {
+  const candidates = tables.map(({ verified }) => verified?.blocksOf(dependency))
+  let count = 0
+  for (const blocks of candidates) count += blocks?.length ?? Number.POSITIVE_INFINITY
+  const mayHaveMissed = !isFound || count > 1
+  const isGet = dependency.keyHash !== undefined
+  for (const [i, tableRead] of tables.entries()) {
+    for (const block of candidates[i] ?? []) {
+      tableRead.blocks.add(block)
+      if (!mayHaveMissed) continue
+      tableRead.needsIndex = true
+      if (isGet) tableRead.filtered.add(block)
+    }
+  }
 }

@@ -13,9 +13,11 @@ import {
   FOOTER_BYTES,
   isSound,
   TRAILER_BYTES,
+  UNCOMPRESSED,
   visitEntries,
 } from './block.ts'
 import type { LiveTable } from './manifest.ts'
+import type { SyncReads } from './sync-reads.ts'
 import { type IndexEntry, TableIndex } from './table-index.ts'
 
 export type Defect =
@@ -36,6 +38,12 @@ export type Pace = (bytes: number) => Promise<void>
 /** Called in order with the content of each data block that has a valid checksum. Returns false if it is still unusable. */
 export type VisitBlock = (block: Buffer) => boolean
 
+/** The content of an uncompressed block, and its position in the file. */
+export interface StoredBlock {
+  readonly offset: number
+  readonly content: Buffer
+}
+
 export interface CheckOptions {
   readonly pace?: Pace
   readonly visit?: VisitBlock | undefined
@@ -47,11 +55,13 @@ export interface CheckOptions {
   readonly parsedIndex?: TableIndex | undefined
   readonly skipsFilter?: boolean
   /** Receives the filter block, if it is sound. */
-  readonly onFilter?: (content: Buffer) => void
+  readonly onFilter?: (filter: StoredBlock) => void
+  /** Receives the index block, if it is sound and not compressed. */
+  readonly onUncompressedIndex?: (index: StoredBlock) => void
   /** Overrides the read size, for a check that a caller waits for. */
   readonly stepBytes?: number
-  /** How many reads may be in flight. Defaults to one. */
-  readonly readsMax?: number
+  /** For a table whose pages are expected in the page cache. `pace` must then yield to the event loop. */
+  readonly syncReads?: SyncReads
 }
 
 /** The read size. Verifying more would block the loop for over half a millisecond. */
@@ -140,10 +150,13 @@ class TableCheck {
   }
 
   async #readIndex(handle: BlockHandle): Promise<TableIndex | undefined> {
-    const { parsedIndex } = this.#options
-    if (parsedIndex !== undefined)
-      return isSound(await this.#read(handle.offset, handle.bytes + TRAILER_BYTES), 0, handle) ? parsedIndex : undefined
-    const block = await this.#readBlock(handle)
+    const { parsedIndex, onUncompressedIndex } = this.#options
+    const bytes = await this.#read(handle.offset, handle.bytes + TRAILER_BYTES)
+    if (!isSound(bytes, 0, handle)) return undefined
+    if (bytes[handle.bytes] === UNCOMPRESSED)
+      onUncompressedIndex?.({ offset: handle.offset, content: bytes.subarray(0, handle.bytes) })
+    if (parsedIndex !== undefined) return parsedIndex
+    const block = await contentOf(bytes, 0, handle)
     return block && TableIndex.parse(block, this.#fileBytes)
   }
 
@@ -161,22 +174,14 @@ class TableCheck {
     for (const handle of handles) {
       const filter = await this.#readBlock(handle)
       if (filter === undefined) this.#defects.push({ kind: 'filter', handle })
-      else this.#options.onFilter?.(filter)
+      else this.#options.onFilter?.({ offset: handle.offset, content: filter })
     }
   }
 
   async #checkData(all: TableIndex): Promise<readonly Defect[]> {
-    const { visit, select, stepBytes = STEP_BYTES, readsMax = 1 } = this.#options
-    const steps = stepsOf(select?.(all) ?? all.entries(), stepBytes)
-    const reads: Promise<Buffer>[] = []
-    for (const [position, { start, blocks }] of steps.entries()) {
-      for (const ahead of steps.slice(position + reads.length, position + readsMax)) {
-        const read = this.#read(ahead.start, ahead.end - ahead.start)
-        // Its turn may not come, if an earlier read fails.
-        read.catch(() => {})
-        reads.push(read)
-      }
-      const bytes = await (reads.shift() as Promise<Buffer>)
+    const { visit, select, stepBytes = STEP_BYTES } = this.#options
+    for (const { start, end, blocks } of stepsOf(select?.(all) ?? all.entries(), stepBytes)) {
+      const bytes = await this.#read(start, end - start)
       for (const { handle, after, upTo } of blocks) {
         const at = handle.offset - start
         const isUsable =
@@ -196,7 +201,9 @@ class TableCheck {
   async #read(offset: number, length: number): Promise<Buffer> {
     await this.#options.pace?.(length)
     const bytes = Buffer.allocUnsafeSlow(length)
-    const { bytesRead } = await this.#file.read(bytes, 0, length, offset)
+    const bytesRead =
+      this.#options.syncReads?.read(this.#file.fd, bytes, length, offset) ??
+      (await this.#file.read(bytes, 0, length, offset)).bytesRead
     // Pad a file that was truncated meanwhile, so that it fails its checksum.
     return bytesRead === length ? bytes : bytes.fill(0, bytesRead)
   }

@@ -25,16 +25,31 @@ export function filterHash(key: Buffer): number {
   return (hash ^ (hash >>> 24)) >>> 0
 }
 
+/** Where the offsets of the data block's filter and of the next are stored. Undefined if it has no filter. */
+function entryOf(filters: Buffer, blockOffset: number): number | undefined {
+  const trailer = filters.length - 5
+  if (trailer < 0) return undefined
+  const entry = filters.readUInt32LE(trailer) + 4 * Math.floor(blockOffset / 2 ** filters.readUInt8(trailer + 4))
+  return entry + 4 > trailer ? undefined : entry
+}
+
+/** The `[start, end)` of the bytes that a get reads for the data block: two offsets, and the filter between them. */
+export function filterSpansOf(filters: Buffer, blockOffset: number): (readonly [number, number])[] {
+  const entry = entryOf(filters, blockOffset)
+  if (entry === undefined) return []
+  return [
+    [entry, entry + 8],
+    [filters.readUInt32LE(entry), filters.readUInt32LE(entry + 4)],
+  ]
+}
+
 /** Returns false only if the data block certainly lacks the key. A malformed filter matches every key. */
 export function mayContain(filters: Buffer, blockOffset: number, keyHash: number): boolean {
-  const trailer = filters.length - 5
-  if (trailer < 0) return true
-  const offsets = filters.readUInt32LE(trailer)
-  const entry = offsets + 4 * Math.floor(blockOffset / 2 ** filters.readUInt8(trailer + 4))
-  if (entry + 4 > trailer) return true
+  const entry = entryOf(filters, blockOffset)
+  if (entry === undefined) return true
   const start = filters.readUInt32LE(entry)
   const end = filters.readUInt32LE(entry + 4)
-  if (end - start < 2 || end > offsets) return true
+  if (end - start < 2 || end > filters.readUInt32LE(filters.length - 5)) return true
   const probes = filters.readUInt8(end - 1)
   if (probes > PROBES_MAX) return true
   const bits = 8 * (end - start - 1)

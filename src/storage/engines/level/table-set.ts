@@ -78,13 +78,13 @@ export class TableSet {
    * reports a corrupt MANIFEST.
    */
   catchUp(): Promise<void> | undefined {
-    if (this.#isAbandoned || this.#isCurrent()) return undefined
+    if (this.#isAbandoned || this.isCurrent()) return undefined
     return this.refresh().catch((error: unknown) => {
       if (!this.#isAbandoned) throw error
     })
   }
 
-  #isCurrent(): boolean {
+  isCurrent(): boolean {
     try {
       return this.#manifest?.fileBytes() === this.#appliedBytes
     } catch {
@@ -117,16 +117,18 @@ export class TableSet {
     return this.#levels[level] as LiveTable[]
   }
 
-  /** Calls `visit` for each table that may have keys in the span. */
-  overlapping<Wanted extends Span>(span: Wanted, visit: (table: LiveTable, span: Wanted) => void): void {
+  /** Returns the tables that may have keys in the span. */
+  overlapping(span: Span): LiveTable[] {
+    const found: LiveTable[] = []
     for (let level = 0; level < LEVELS; level++) {
       const tables = this.#levels[level] as LiveTable[]
       for (let i = level === 0 ? 0 : partitionPoint(tables, span.start, endsBefore); i < tables.length; i++) {
         const table = tables[i] as LiveTable
         if (!startsBefore(table, span.end)) break
-        if (!endsBefore(table, span.start)) visit(table, span)
+        if (!endsBefore(table, span.start)) found.push(table)
       }
     }
+    return found
   }
 
   /** The engine must be closed. Returns after the last edits have been read. */

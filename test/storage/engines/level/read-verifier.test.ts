@@ -1,6 +1,6 @@
 /** The cost of verifying reads, and the table index and filter that it depends on. */
 import assert from 'node:assert/strict'
-import { existsSync, promises as fs } from 'node:fs'
+import fsSync, { existsSync, promises as fs } from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import path from 'node:path'
 import { type TestContext, test } from 'node:test'
@@ -9,6 +9,7 @@ import { crc32c } from '../../../../src/storage/engines/level/crc32c.ts'
 import { EarlyChecks } from '../../../../src/storage/engines/level/early-checks.ts'
 import { Manifest, nameOf } from '../../../../src/storage/engines/level/manifest.ts'
 import { ReadVerifier, TRUST_MS } from '../../../../src/storage/engines/level/read-verifier.ts'
+import { POOL_MS_MIN } from '../../../../src/storage/engines/level/sync-reads.ts'
 import { checkTable } from '../../../../src/storage/engines/level/table-check.ts'
 import { filterHash, mayContain } from '../../../../src/storage/engines/level/table-filter.ts'
 import type { TableIndex } from '../../../../src/storage/engines/level/table-index.ts'
@@ -59,23 +60,19 @@ test('an index locates the block of each key', async () => {
   assert.equal(index.blocksBelow(Buffer.from('~')), BLOCKS)
 })
 
-test('a check that reads ahead finds each corrupt block, and reports a failed read once', async (t) => {
+test('a check finds each corrupt block, and reports a failed read', async (t) => {
   const { directory, table, file } = await writeTable()
   const corrupt = [0, 101, BLOCKS - 1].map((i) => blockWith(path.dirname(directory), keyOf(i)).offset)
   for (const offset of corrupt) flipBit(file, offset + 100)
-  const prototype = await fileHandlePrototype(file)
-  const { read } = prototype
-  let [running, most, failsFrom] = [0, 0, Number.POSITIVE_INFINITY]
-  t.mock.method(prototype, 'read', async function (this: unknown, ...call: [Buffer, number, number, number]) {
-    if (call[3] >= failsFrom && call[3] < 2 * failsFrom) throw Object.assign(new Error('failed'), { code: 'EIO' })
-    most = Math.max(most, ++running)
-    return await Reflect.apply(read, this, call).finally(() => running--)
-  })
-  const options = { stepBytes: 5_000, readsMax: 4 }
-  const defects = await checkTable(file, table, options)
-  assert.deepEqual([defects?.map((defect) => defect.kind === 'block' && defect.handle.offset), most], [corrupt, 4])
-  failsFrom = 50_000
-  await assert.rejects(checkTable(file, table, options), { code: 'IO_ERROR' })
+  const defects = await checkTable(file, table, { stepBytes: 5_000 })
+  assert.deepEqual(
+    defects?.map((defect) => defect.kind === 'block' && defect.handle.offset),
+    corrupt,
+  )
+  t.mock.method(await fileHandlePrototype(file), 'read', () =>
+    Promise.reject(Object.assign(new Error('failed'), { code: 'EIO' })),
+  )
+  await assert.rejects(checkTable(file, table, {}), { code: 'IO_ERROR' })
 })
 
 test('the filter admits every key of a table, and few others', async () => {
@@ -84,7 +81,7 @@ test('the filter admits every key of a table, and few others', async () => {
   const { table, file } = await writeTable(key, 100)
   const found: { filter?: Buffer; index?: TableIndex } = {}
   await checkTable(file, table, {
-    onFilter: (filter) => Object.assign(found, { filter }),
+    onFilter: ({ content }) => Object.assign(found, { filter: content }),
     select: (index) => Object.assign(found, { index }).index.entries(),
   })
   const { filter = assert.fail('no filter'), index = assert.fail('no index') } = found
@@ -102,22 +99,70 @@ async function verifierOf(t: TestContext, directory: string, clock = { ...testCl
   return verifier.begin()
 }
 
-test('a check is trusted for some seconds, and a get reads no block that the filter excludes', async (t) => {
-  const { directory, file } = await writeTable()
-  let nowMs = 0
-  const verify = await verifierOf(t, directory, { ...testClock, nowMs: () => nowMs })
-  const read = t.mock.method(await fileHandlePrototype(file), 'read')
-  const readsOf = async (key: string): Promise<number> => {
-    read.mock.resetCalls()
-    await verify([key])
-    return read.mock.callCount()
+/** A verifier with one table that is already open. Each synchronous read advances its clock by `disk.readMs`. */
+async function countingVerifier(t: TestContext) {
+  // Each block has its own filter.
+  const { directory, file } = await writeTable(keyOf, 2048)
+  const disk = { nowMs: 0, readMs: 0 }
+  const verify = await verifierOf(t, directory, { ...testClock, nowMs: () => disk.nowMs })
+  await verify([keyOf(0)])
+  const pooled = t.mock.method(await fileHandlePrototype(file), 'read').mock
+  const { readSync } = fsSync
+  const direct = t.mock.method(fsSync, 'readSync', (...call: unknown[]) => {
+    disk.nowMs += disk.readMs
+    return Reflect.apply(readSync, fsSync, call)
+  }).mock
+  syncBuiltinESMExports()
+  t.after(() => {
+    t.mock.restoreAll()
+    syncBuiltinESMExports()
+  })
+  /** Counts the reads that verify gets, which have found values unless `isFound` is false. */
+  const readsOf = async (keys: readonly string[], isFound = true) => {
+    for (const mock of [pooled, direct]) mock.resetCalls()
+    await verify(
+      keys,
+      keys.map(() => (isFound ? Buffer.of(1) : undefined)),
+    )
+    return { sync: direct.callCount(), pool: pooled.callCount() }
   }
-  // The footer, the index, the metaindex, the filter and the block.
-  assert.equal(await readsOf(keyOf(7)), 5)
-  nowMs = TRUST_MS - 1
-  assert.deepEqual([await readsOf(keyOf(7)), await readsOf(keyOf(70)), await readsOf(`${keyOf(99)}?`)], [0, 1, 0])
-  nowMs = TRUST_MS
-  assert.deepEqual([await readsOf(keyOf(7)), await readsOf(keyOf(70))], [5, 1])
+  return { disk, readsOf }
+}
+
+test('each get reads its block once, and the index and the filter only if they may have hidden its key', async (t) => {
+  const { disk, readsOf } = await countingVerifier(t)
+  for (let i = 0; i < 2; i++) assert.deepEqual(await readsOf([keyOf(7), keyOf(7)]), { sync: 1, pool: 0 })
+  assert.deepEqual(await readsOf([`${keyOf(99)}?`], false), { sync: 0, pool: 0 })
+  // The uncompressed index, two parts of the filter, and the block.
+  assert.deepEqual(await readsOf([keyOf(7)], false), { sync: 4, pool: 0 })
+  disk.nowMs = TRUST_MS
+  assert.deepEqual(await readsOf([keyOf(7)]), { sync: 1, pool: 0 })
+  // Also the footer, the index, the metaindex and the filter.
+  assert.deepEqual(await readsOf([keyOf(7)], false), { sync: 4, pool: 4 })
+})
+
+test('checks use the thread pool while reads are slow, and try one synchronous read after each pause', async (t) => {
+  const { disk, readsOf } = await countingVerifier(t)
+  const keys = Array.from({ length: 10 }, (_, i) => keyOf(20 * i))
+  disk.readMs = 1
+  assert.deepEqual(await readsOf(keys), { sync: 3, pool: 7 })
+  disk.nowMs += POOL_MS_MIN - 1
+  assert.deepEqual(await readsOf(keys), { sync: 0, pool: 10 })
+  disk.nowMs += 1
+  assert.deepEqual(await readsOf(keys), { sync: 1, pool: 9 })
+  Object.assign(disk, { nowMs: disk.nowMs + POOL_MS_MIN, readMs: 0 })
+  assert.deepEqual(await readsOf(keys), { sync: 10, pool: 0 })
+})
+
+test('an occasional slow read, as after the loss of a core, keeps the checks synchronous', async (t) => {
+  const { disk, readsOf } = await countingVerifier(t)
+  const keys = Array.from({ length: 40 }, (_, i) => keyOf(i))
+  for (let round = 0; round < 10; round++) {
+    disk.readMs = 5
+    await readsOf([keyOf(7)])
+    disk.readMs = 0
+    assert.deepEqual(await readsOf(keys), { sync: 40, pool: 0 })
+  }
 })
 
 test('a get passes the check of a long range, which still finds a defect in its last block', async (t) => {
