@@ -4,14 +4,16 @@
  * A batch commits only if its records, the unique entries that it read and the definition are unchanged, so it never
  * overwrites the work of a concurrent writer. A record whose entries exist is left out of the conditions, and of any retry.
  * A batch's first attempt assumes that an unbuilt index has none of its entries, which saves reading them.
- * A write creates its record's entries, except that of an unchanged unique value. If a record without such an entry keeps
- * changing, the pass shortens its attempts to one read and one commit, and competes as an ordinary writer does.
+ *
+ * A write creates the entries that its record gains, but may leave an unchanged one missing. A retry therefore drops an entry
+ * only after it has seen that entry, or a version of the record without it. Conflicts halve a batch, down to one record,
+ * which commits in an interactive transaction and so takes its turn among that record's writers.
  *
  * The progress of a build is the JSON document `{ "after": ID, "done": COUNT }`: every record up to that id has its
  * entry. It is written with each batch by compare-and-set. A builder that loses it waits while the winner advances.
  */
-import { LIMITS } from '../../base/index.ts'
-import { type BatchOperation, type EntryOf, invalidArgument, type RequestOptions } from '../../client/index.ts'
+import { bytesToLatin1, LIMITS } from '../../base/index.ts'
+import { type EntryOf, invalidArgument, type RequestOptions, type Tx } from '../../client/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
 import { type Batch, meanBytes, readRecords, retrying, type StepResult, walk } from './batches.ts'
 import { fieldIndexesOf } from './declarations.ts'
@@ -29,7 +31,6 @@ const IDS_SHOWN_MAX = 10
 /** A check remembers this many unique values without an entry, to find duplicates among them. */
 const UNWRITTEN_MAX = 100_000
 const FOLLOW_MS = 1_000
-const RACES_MAX = 20
 const ABSENT: Read = { value: undefined, revision: 0 }
 
 interface Wanted extends Read {
@@ -39,15 +40,27 @@ interface Wanted extends Read {
   readonly expiresIn: number | undefined
 }
 
+interface Lacking extends Wanted {
+  /** The value of the entry's key, if that names another record. */
+  readonly found: Uint8Array | undefined
+}
+
+interface Put {
+  readonly op: 'put'
+  readonly key: string
+  readonly value: string
+  readonly ttl?: number
+}
+
 /** What one batch has to write and has found. It counts only if its conditions hold. */
 interface Comparison {
   readonly conditions: Map<string, Read>
-  readonly writes: BatchOperation[]
+  readonly writes: Put[]
   readonly missing: Wanted[]
   readonly duplicates: (readonly [wanted: Wanted, holder: string])[]
   readonly invalid: InvalidRecord[]
   /** By id, the entries that each record lacks. */
-  readonly lacking: Map<string, Wanted[]>
+  readonly lacking: Map<string, Lacking[]>
 }
 
 export class RecordPass {
@@ -104,17 +117,17 @@ export class RecordPass {
   }
 
   /** `checkpoint` is written by compare-and-set if no record so far is a duplicate or invalid. */
-  async step(batch: Batch, checkpoint?: { key: string; value: string; revision: number }): Promise<StepResult> {
-    const { conditions, writes, missing, duplicates, invalid, lacking } = await this.#compare(batch)
+  async step(batch: Batch, checkpoint?: { key: string; value: string; stored: Read }): Promise<StepResult> {
+    const comparison = await this.#compare(batch)
+    const { conditions, writes, missing, duplicates, invalid, lacking } = comparison
     const isClean = this.#incomplete.size + duplicates.length + invalid.length === 0
     if (checkpoint !== undefined && isClean) {
-      const { key, value, revision } = checkpoint
-      conditions.set(key, { value: undefined, revision })
+      const { key, value, stored } = checkpoint
+      conditions.set(key, stored)
       // The shard of the first write takes no locks, and this one usually holds the definition.
       writes.unshift({ op: 'put', key, value })
     }
-    const mayRace = batch.items.length === 1 && [...lacking.values()].flat().every(({ index }) => index.unique)
-    if (conditions.size > 0 && !(await this.#commit(batch, conditions, writes, mayRace ? RACES_MAX : 0))) {
+    if (conditions.size > 0 && !(await this.#commit(batch, comparison))) {
       // Another attempt with the same records is worthwhile only if writers have created most of the missing entries.
       const count = (entries: ReadonlyMap<string, readonly Wanted[]>): number =>
         [...lacking.keys()].reduce((sum, id) => sum + (entries.get(id)?.length ?? 0), 0)
@@ -142,38 +155,56 @@ export class RecordPass {
     return 'done'
   }
 
-  /** After a conflict, commits again with current revisions as long as the changes do not affect the comparison. */
-  async #commit(
-    { version, request, options }: Batch,
-    conditions: ReadonlyMap<string, Read>,
-    writes: readonly BatchOperation[],
-    races: number,
-  ): Promise<boolean> {
+  async #commit(batch: Batch, comparison: Comparison): Promise<boolean> {
+    const { items, version, request } = batch
     const catalog = this.#catalog
-    const { clock, random } = catalog.scope.world
-    for (let reads = conditions, left = races; ; left--) {
-      const startedMs = clock.nowMs()
-      const checks = [...reads].map(([key, { revision }]) => ({ key, revision }))
-      if (await catalog.commit(version, checks, writes, request())) return true
-      if (left === 0) return false
-      // Without jitter, every attempt would meet a looping writer at the same point.
-      await catalog.pause(random.below(Math.ceil(2 * (clock.nowMs() - startedMs)) + 1), options)
-      const previous = reads
-      reads = await readKeys(catalog.client, [...conditions.keys()], request)
-      const changed = [...reads].filter(([key, { revision }]) => revision !== previous.get(key)?.revision)
-      const isEquivalent = ([key, read]: [string, Read]): boolean =>
-        this.#meaningOf(key, read) === this.#meaningOf(key, conditions.get(key) as Read)
-      if (changed.length === 0 || !changed.every(isEquivalent)) return false
+    const checks = [...comparison.conditions].map(([key, { revision }]) => ({ key, revision }))
+    if (await catalog.commit(version, checks, comparison.writes, request())) return true
+    const lacking = [...comparison.lacking.values()].flat()
+    if (items.length > 1 || lacking.length === 0) return false
+    try {
+      return await catalog.client.transact((tx) => this.#writeIn(tx, version, comparison, lacking), request())
+    } catch (error) {
+      if (error instanceof FlotillaError && error.code === 'TRANSACTION_CONFLICT') return false
+      throw error
     }
   }
 
-  /** All that the comparison uses of a key: the entries of a record, the id in an entry, or a checkpoint's revision. */
-  #meaningOf(key: string, { value, revision }: Read): string | number | undefined {
-    const { layout } = this.#catalog
-    if (key.startsWith(layout.entries)) return value && layout.idIn(value)
-    if (!key.startsWith(layout.records)) return revision
-    const record = parseRecord(value)
-    return JSON.stringify(this.#indexes.map((index) => layout.keysOf(index, '', record)))
+  /** Buffers the writes for one record if its comparison still holds. Otherwise it narrows what the record lacks. */
+  async #writeIn(tx: Tx, version: Version, comparison: Comparison, lacking: readonly Lacking[]): Promise<boolean> {
+    const catalog = this.#catalog
+    const { layout } = catalog
+    // A write that changes the record's TTL also writes its entries, so they stand in for the TTL.
+    const compared = new Map(lacking.map(({ key, found }) => [key, found]))
+    for (const [key, { value }] of comparison.conditions) compared.set(key, value)
+    const keys = [...compared.keys()]
+    const [definition, ...values] = await tx.getMany([layout.definition, ...keys])
+    if (!catalog.isInClusterOf(version) || catalog.decode(definition) !== version.definition) return false
+    const current = new Map(keys.map((key, i) => [key, values[i]]))
+    const entriesIn = (id: string, value: Uint8Array | undefined): Lacking[] => {
+      const record = parseRecord(value)
+      return lacking.filter(({ index, key }) => layout.keysOf(index, id, record).includes(key))
+    }
+    const meaningOf = (key: string, value: Uint8Array | undefined): string | undefined =>
+      key.startsWith(layout.records)
+        ? JSON.stringify(entriesIn(key.slice(layout.records.length), value).map((each) => each.key))
+        : value && bytesToLatin1(value)
+    if (keys.every((key) => meaningOf(key, compared.get(key)) === meaningOf(key, current.get(key)))) {
+      for (const { op: _, key, value, ...lifetime } of comparison.writes) tx.put(key, value, lifetime)
+      return true
+    }
+    for (const id of comparison.lacking.keys()) {
+      const left = entriesIn(id, current.get(layout.records + id))
+      comparison.lacking.set(
+        id,
+        left.filter(({ key }) => !this.#names(current.get(key), id)),
+      )
+    }
+    return false
+  }
+
+  #names(entry: Uint8Array | undefined, id: string): boolean {
+    return entry !== undefined && this.#catalog.layout.idIn(entry) === id
   }
 
   async #compare({ items, version, request, options }: Batch): Promise<Comparison> {
@@ -230,10 +261,9 @@ export class RecordPass {
     return result
   }
 
-  /** A write since the last attempt has created the entry, unless it left a unique value unchanged. */
-  #mayLack({ index, key, id, revision }: Wanted): boolean {
-    const isSame = (before: Wanted): boolean => before.key === key && (index.unique || before.revision === revision)
-    return this.#lacked.get(id)?.some(isSame) ?? true
+  /** Any other entry existed in the last attempt, or a write has since given it to the record. */
+  #mayLack({ key, id }: Wanted): boolean {
+    return this.#lacked.get(id)?.some((before) => before.key === key) ?? true
   }
 
   /** Reads the other records that the wanted unique entries name. The result is by entry key. */
@@ -265,10 +295,10 @@ export class RecordPass {
     const { index, key, id, value, revision, expiresIn } = wanted
     const { conditions } = result
     const recordKey = layout.records + id
-    if (entry.value !== undefined && layout.idIn(entry.value) === id) return
+    if (this.#names(entry.value, id)) return
     // The entry of an overdue record may have expired first.
     if (expiresIn === 0 && !this.#repairs) return
-    result.lacking.get(id)?.push(wanted)
+    result.lacking.get(id)?.push({ ...wanted, found: entry.value })
     conditions.set(recordKey, wanted)
     if (index.unique) conditions.set(key, entry)
     const holder = holders.get(key)
@@ -289,10 +319,9 @@ interface Holder extends Read {
   readonly isConfirmed: boolean
 }
 
-interface Checkpoint {
+interface Checkpoint extends Read {
   readonly after?: string
   readonly done: number
-  readonly revision: number
 }
 
 export interface BuildResult {
@@ -315,7 +344,7 @@ export async function buildIndex(
   const key = layout.progressOf(index)
   const read = async (request: () => RequestOptions): Promise<Checkpoint> => {
     const entry = await catalog.client.getEntry(key, request())
-    return { ...parseProgress(entry?.value), revision: entry?.revision ?? 0 }
+    return { ...parseProgress(entry?.value), value: entry?.value, revision: entry?.revision ?? 0 }
   }
   for (let start = await retrying(catalog, options, read); ;) {
     const pass = new RecordPass(catalog, true, [index], judge)
@@ -327,7 +356,7 @@ export async function buildIndex(
       if (!isBuilding || pass.isFull || (pass.isComplete(index) && stored.after !== after)) return 'stop'
       const last = layout.idOf(batch.items.at(-1)?.key ?? new Uint8Array())
       const value = JSON.stringify({ after: last, done: done + batch.items.length })
-      const result = await pass.step(batch, { key, value, revision: stored.revision })
+      const result = await pass.step(batch, { key, value, stored })
       if (result !== 'done') return result
       after = last
       done += batch.items.length

@@ -5,6 +5,9 @@
  * those predictions the conditions of one `txn`. If any is wrong, it runs again as an interactive transaction, which
  * reads whatever it needs, explains a violation, and takes its turn on a contended record.
  *
+ * An unchanged entry of a ready index is left alone unless the record has a TTL before or after the write, so its shard takes
+ * no part in the commit. Only `rebuild` restores such an entry if it is missing.
+ *
  * An index that is not ready rejects only the writes of code that declares it. Any other write that it cannot take drops
  * it in the same transaction, so only a new build, which then meets that record, can make it ready.
  */
@@ -283,23 +286,21 @@ function predict(
   const { id, kind } = write
   const key = catalog.layout.record(id)
   if (text === undefined && kind !== 'del') return idle(write, old)
+  const ttl = write.keepsTtl ? old?.expiresIn : write.ttl
+  const isExpiring = ttl !== undefined || old?.expiresIn !== undefined
   let changes: EntryChanges
   try {
-    changes = entryChanges(catalog, version.definition.indexes, write, old?.value, text)
+    changes = entryChanges(catalog, version.definition.indexes, write, old?.value, text, isExpiring)
   } catch {
     // The index that rejects the record may have been dropped.
     return undefined
   }
   const { puts, deletes, claims, releases, differences, abandoned } = changes
   if (abandoned.length > 0) return undefined
-  const ttl = write.keepsTtl ? old?.expiresIn : write.ttl
-  const isExpiring = ttl !== undefined || old?.expiresIn !== undefined
   const conditions: TxnCondition[] = isBlind(write, version) ? [] : [{ key, revision: old?.revision ?? 0 }]
   const unread = [...releases]
   const kept: string[] = []
-  for (const { index, key: entry, isUnchanged } of claims) {
-    // An unchanged value already has the right entry, unless its TTL changes or the build has not reached it.
-    if (isUnchanged && index.ready && !isExpiring) continue
+  for (const { key: entry, isUnchanged } of claims) {
     if (isUnchanged) unread.push(entry)
     else conditions.push({ key: entry, revision: 0 })
     if (isUnchanged && !isExpiring) kept.push(entry)
@@ -408,12 +409,13 @@ export async function writeIn(catalog: Catalog, source: TxSource, write: Write):
   const text = await write.next(old, catalog.bindingOf(definition))
   if (text === undefined && kind !== 'del') return UNCHANGED
   const value = text === undefined ? undefined : toValue(text)
-  const changes = entryChanges(catalog, definition.indexes, write, old, text)
   const absolute = absoluteKey(catalog, id)
   const oldTtl = async (): Promise<number | undefined> =>
     state.ttls.has(absolute) ? state.ttls.get(absolute) : (await readAgain())?.expiresIn
-  await resolveUnique(catalog, tx, id, changes, oldTtl)
   const ttl = write.keepsTtl && old !== undefined ? await oldTtl() : write.ttl
+  // A `put` may remove a TTL, and would need another request to find out.
+  const changes = entryChanges(catalog, definition.indexes, write, old, text, ttl !== undefined || !write.keepsTtl)
+  await resolveUnique(catalog, tx, id, changes, oldTtl)
   const positions = changes.differences.flatMap(([total]) => (total.ready ? [] : layout.progressOf(total)))
   const progress = positions.length === 0 ? [] : await tx.getMany(positions)
   const increments = new Increments()
@@ -467,13 +469,17 @@ async function resolveUnique(
   }
 }
 
-/** Throws if the new record cannot be indexed, unless the old one could not either, and has the same fields. */
+/**
+ * Throws if the new record cannot be indexed, unless the old one could not either, and has the same fields. `mayExpire` is
+ * false only if neither record has a TTL.
+ */
 export function entryChanges(
   catalog: Catalog,
   indexes: readonly Index[],
   { id, ttl, leavesEntries }: Pick<Write, 'id' | 'leavesEntries'> & Partial<Pick<Write, 'ttl'>>,
   oldBytes: Uint8Array | undefined,
   newText: string | undefined,
+  mayExpire = true,
 ): EntryChanges {
   const changes: EntryChanges = { puts: [], deletes: [], claims: [], releases: [], differences: [], abandoned: [] }
   if (indexes.length === 0 && catalog.partitionBy === undefined) return changes
@@ -506,8 +512,9 @@ export function entryChanges(
     const has = keysOf(afters[i], index, next, newText)
     for (const key of leavesEntries ? [] : had)
       if (!has.includes(key)) (index.unique ? changes.releases : changes.deletes).push(key)
-    // An unchanged entry is written too, because it may be missing or need another TTL.
-    for (const key of has)
+    // A build may not have reached the old record, and writes no entry for one that it cannot index.
+    const settled = index.ready && !mayExpire && Array.isArray(before) ? had : []
+    for (const key of has.filter((each) => !settled.includes(each)))
       if (index.unique) changes.claims.push({ index, key, isUnchanged: had.includes(key) })
       else changes.puts.push(key)
   }

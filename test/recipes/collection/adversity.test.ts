@@ -83,6 +83,34 @@ test('a record that one writer keeps overwriting is checked, repaired, reported 
     }
   }))
 
+test('the writers of a record cannot starve its check, repair or build, although they keep changing another index', () =>
+  TestCluster.with({ stores: 1 }, async (cluster) => {
+    const db = cluster.client
+    const indexes = { team: { fields: ['team'] }, flag: { fields: ['flag'] } }
+    const users = new Collection<{ team: string; flag?: boolean }>(db, 'users', { indexes })
+    await users.build()
+    await putRaw(db, [
+      ['busy', { team: 'red' }],
+      ['idle', { team: 'red' }],
+    ])
+    cluster.hub.faults = { delayMsMin: 14, delayMsMax: 16 }
+    let isStopped = false
+    const writers = [1, 2, 3].map(async () => {
+      while (!isStopped) await users.update('busy', (old) => ({ ...old, flag: !old.flag }))
+    })
+    try {
+      const options = { timeout: 10_000 }
+      assert.equal((await users.check(options)).missing, 2)
+      assert.equal((await users.rebuild(options)).missing, 2)
+      assert.deepEqual(idsOf(await users.list({ index: 'team' })), ['busy', 'idle'])
+      await new Collection(db, 'users', { indexes: { both: { fields: ['team', 'flag'] } } }).build(options)
+      await assertClean(users)
+    } finally {
+      isStopped = true
+      await Promise.all(writers)
+    }
+  }))
+
 collectionTest('a build marks nothing ready after the client has moved to another cluster', async ({ db, spawn }) => {
   await putRaw(db, [['ada', user('ada')]])
   for (const next of ['scan', 'txn'] as const) {

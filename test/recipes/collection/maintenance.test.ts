@@ -375,6 +375,54 @@ collectionTest('check reports nothing for a record that changes between its read
   )
 })
 
+for (const call of ['check', 'rebuild'] as const)
+  collectionTest(
+    `${call} finds the missing entries of a record that is updated meanwhile`,
+    async ({ db, users, spawn }) => {
+      const operator = spawn()
+      await users.build()
+      for (const ids of [['a'], ['a', 'b']]) {
+        await users.clear()
+        await importUsers(db, ids)
+        const update = () => users.update('a', (old) => ({ ...old, note: 'new' }))
+        const { missing } = await operator.interleave('txn', update, () => withoutIndexes(operator.db)[call]())
+        assert.equal(missing, 2 * ids.length)
+        assert.deepEqual(idsOf(await users.list({ index: 'team' })), call === 'rebuild' ? ids : [])
+      }
+    },
+  )
+
+collectionTest('rebuild writes no entry that a record has given up meanwhile', async ({ db, users, spawn }) => {
+  const operator = spawn()
+  await users.build()
+  await importUsers(db, ['a'])
+  const update = () => users.update('a', (old) => ({ ...old, age: 1 }))
+  const result = await operator.interleave('txn', update, () => withoutIndexes(operator.db).rebuild())
+  assert.deepEqual(result, { ...NO_FINDINGS, records: 1, entries: 2, missing: 1 })
+})
+
+collectionTest('rebuild gives a missing entry no TTL that its record has lost meanwhile', async ({ db, spawn }) => {
+  const operator = spawn()
+  const team = withTeam(db)
+  await team.build()
+  await db.json().put('users/id/a', user('a'), { ttl: 10 })
+  const put = () => team.put('a', user('a'))
+  assert.equal((await operator.interleave('txn', put, () => withoutIndexes(operator.db).rebuild())).missing, 0)
+  assert.deepEqual(
+    (await entriesOf(db)).map(({ ttl }) => ttl),
+    [undefined],
+  )
+})
+
+collectionTest('rebuild writes no entry of an index that is dropped meanwhile', async ({ db, users, spawn }) => {
+  const operator = spawn()
+  await withTeam(db).build()
+  await importUsers(db, ['a'])
+  const drop = () => users.dropIndex('team')
+  const result = await operator.interleave('txn', drop, () => withoutIndexes(operator.db).rebuild())
+  assert.deepEqual(result, { ...NO_FINDINGS, records: 1, entries: 0 })
+})
+
 collectionTest('rebuild keeps an extra entry that a writer takes over meanwhile', async ({ db, users, spawn }) => {
   const operator = spawn()
   await operator.interleaveEverywhere(

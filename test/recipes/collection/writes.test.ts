@@ -1,10 +1,13 @@
 /** Writes of a collection, alone and in transactions: unique values, TTLs, schemas and round trips. */
 import assert from 'node:assert/strict'
+import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { z } from 'zod'
 import { LIMITS } from '../../../src/base/index.ts'
 import type { Client, Tx, TxView } from '../../../src/client/index.ts'
 import { Collection, type CollectionTx, Queue } from '../../../src/recipes/index.ts'
+import { onlyShard } from '../../support/cluster/admin.ts'
+import { TestCluster } from '../../support/cluster/test-cluster.ts'
 import {
   assertClean,
   collectionTest,
@@ -213,6 +216,60 @@ writeTest("all entries get the record's remaining TTL plus a minute, or none", a
     [undefined, undefined],
   )
 })
+
+writeTest('an update leaves the entries that it does not change', async (writer, users, db) => {
+  await writer.create('a', user('a'))
+  const before = await dump(db, 'users/_ix/')
+  await writer.update('a', (old) => ({ ...old, note: 'update' }))
+  await users.put('a', user('a'))
+  await users.putMany([
+    ['a', user('a')],
+    ['none', {}],
+  ])
+  await users.migrate((stored) => ({ ...stored, note: 'migrate' }))
+  assert.deepEqual(await dump(db, 'users/_ix/'), before)
+  await writer.update('a', (old) => ({ ...old, age: 1 }))
+  assert.deepEqual((await dump(db, 'users/_ix/')).slice(0, -1), before.slice(0, -1))
+  assert.deepEqual(idsOf(await users.list({ index: 'team', where: { team: 'red', age: 1 } })), ['a'])
+})
+
+writeTest('an update creates the unchanged entries of an index that is not ready', async (writer, _, db) => {
+  await putRaw(db, [['a', user('a')]])
+  await writer.update('a', (old) => ({ ...old, note: 'new' }))
+  assert.deepEqual(
+    (await entriesOf(db)).map(({ id }) => id),
+    ['a', 'a'],
+  )
+})
+
+writeTest('a put that corrects a rounded integer creates its entry', async (writer, users, db) => {
+  await users.build()
+  await db.put('users/id/b', '{"team":"red","age":9007199254740993}')
+  await writer.put('b', { team: 'red', age: 2 ** 53 })
+  assert.deepEqual(idsOf(await users.list({ index: 'team' })), ['b'])
+})
+
+test('an update of other fields adds no log entry in the shard of an index', () =>
+  TestCluster.with({ stores: 1, placement: { schedulers: [] } }, async (cluster) => {
+    const db = cluster.client
+    const [, shard] = await cluster.split(await onlyShard(cluster), 'users/_ix/e/', 'users/id/')
+    await cluster.settle(3)
+    const users = usersOf(db)
+    await users.create('a', user('a'))
+    const logEntriesOf = async (write: () => Promise<unknown>): Promise<number> => {
+      const applied = async (): Promise<number> => {
+        await sleep(100)
+        return cluster.runningStores()[0]?.replicas.get(shard?.id ?? 0)?.appliedIndex ?? assert.fail()
+      }
+      const before = await applied()
+      await write()
+      return (await applied()) - before
+    }
+    const noted = (old: User): User => ({ ...old, note: `${old.note}!` })
+    assert.equal(await logEntriesOf(() => users.update('a', noted)), 0)
+    assert.equal(await logEntriesOf(() => db.transact((tx) => users.in(tx).update('a', noted))), 0)
+    assert.equal(await logEntriesOf(() => users.update('a', () => user('a', 1))), 2)
+  }))
 
 collectionTest(
   'an expired record leaves its lists at once, frees its values, and finally leaves no key',
