@@ -67,6 +67,22 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
     breaks: 'a query is right or rejected',
   },
   {
+    id: 'collection: skip a probe for a deleted witness',
+    area: 'collections',
+    file: 'src/recipes/collection/untyped-fields.ts',
+    before: 'getMany([key]))[0] !== undefined',
+    after: 'getMany([key]))[0] !== null',
+    breaks: 'a query is right or rejected',
+  },
+  {
+    id: 'collection: skip a probe for a witness of another type',
+    area: 'collections',
+    file: 'src/recipes/collection/untyped-fields.ts',
+    before: ' && term.part[0] === key[this.#base.length]',
+    after: '',
+    breaks: 'a query is right or rejected',
+  },
+  {
     id: 'collection: hide types from earlier releases',
     area: 'collections',
     file: 'src/recipes/collection/definition.ts',

@@ -76,6 +76,8 @@ export class Catalog implements Declared {
   readonly layout: Layout
   readonly declared: readonly Declaration[]
   readonly partitionBy: string | undefined
+  /** By index, the key of an entry that a probe has found; see `untyped-fields.ts`. */
+  readonly witnesses = new Map<string, string>()
   #bytes: Uint8Array | undefined
   #latest = UNDEFINED
   #forWrites: Version | undefined

@@ -26,7 +26,7 @@ import { parseRecord } from './record-json.ts'
 import { type Decode, isUnreadable } from './records.ts'
 import { type EntryPage, type EntryRange, fetchEntries, rangeOfEntry, type Source } from './sources.ts'
 import type { Page, StoredRecord } from './types.ts'
-import { isUntypedTime, Probe, rangeOfTerms } from './untyped-fields.ts'
+import { type Gap, isUntypedTime, Probe, rangeOfTerms } from './untyped-fields.ts'
 
 export const LIMIT_DEFAULT = 100
 const ROUND_ENTRIES_MAX = LIMITS.lookupEntriesMax
@@ -190,9 +190,9 @@ export async function readPage(reader: Place, query: Query): Promise<Matches> {
   }
   const page = await withReady(reader, 'index', query.index, prepare, async (index, prepared) => {
     let { range } = prepared
-    const read = (terms: readonly Term[]): ReturnType<typeof readMatches> => {
+    const read = (terms: readonly Term[], onGap?: (gap: Gap) => void): ReturnType<typeof readMatches> => {
       if (!prepared.isFinal) range = rangeOfTerms(catalog, index, query, terms)
-      return readMatches(reader, index, range, wanted)
+      return readMatches(reader, index, range, wanted, onGap)
     }
     const matches = await readChecked(reader, index, prepared.terms, () => true, read)
     return matches === INDEX_CHANGED ? matches : { ...toPage(matches, layout.prefixOf(index), range), index }
@@ -206,12 +206,13 @@ export async function readChecked<Found extends { readonly key: string }>(
   index: Index,
   given: readonly Term[],
   isChecked: (term: Term) => boolean,
-  read: (terms: readonly Term[]) => Promise<Found[] | typeof INDEX_CHANGED>,
+  read: (terms: readonly Term[], onGap?: (gap: Gap) => void) => Promise<Found[] | typeof INDEX_CHANGED>,
 ): Promise<Found[] | typeof INDEX_CHANGED> {
   if (given.every(({ isTyped }) => isTyped)) return await read(given)
   const probe = new Probe(catalog, index, source)
   const terms = await probe.convert(given)
-  const matches = await read(terms)
+  // A transaction does not see the committed entries that it has deleted.
+  const matches = await read(terms, txScopeOf(source) ? undefined : (gap) => probe.noteGap(gap))
   const error = matches === INDEX_CHANGED ? undefined : await probe.rejection(terms, terms.filter(isChecked), matches)
   if (error !== undefined) throw error
   return matches
@@ -302,10 +303,12 @@ async function readMatches(
   index: Index,
   range: Range,
   wanted: number,
+  onGap: ((gap: Gap) => void) | undefined,
 ): Promise<Match[] | typeof INDEX_CHANGED> {
   const { catalog, source } = reader
   const matches: Match[] = []
-  let bounds: Omit<EntryRange, 'limit'> = boundsOf(catalog.layout.prefixOf(index), range)
+  const whole = boundsOf(catalog.layout.prefixOf(index), range)
+  let bounds: Omit<EntryRange, 'limit'> = whole
   let aheadMax = txScopeOf(source) !== undefined ? SMALL_ROUND_ENTRIES : ROUND_ENTRIES_MAX
   for (let seen = 0; ;) {
     const needed = Math.min(ROUND_ENTRIES_MAX, wanted - matches.length)
@@ -319,6 +322,7 @@ async function readMatches(
     if (page === undefined) continue
     const confirmed = await confirm(reader, index, page, range)
     if (confirmed === INDEX_CHANGED) return confirmed
+    if (seen === 0 && page.entries.length === 0 && page.rest === undefined) onGap?.(whole)
     matches.push(...confirmed)
     if (matches.length >= wanted || page.rest === undefined) return matches
     seen += limit

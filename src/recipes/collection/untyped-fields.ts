@@ -12,8 +12,9 @@
  *    Otherwise the index's first entry or a neighbour must be one, or for any but the first field, one of the first 1,000.
  * 4. The query is rejected if there are entries but none of that type, or if any that was read is spelt differently.
  *
- * Nothing is cached, so the outcome depends only on the query and the entries. The probes of a transaction read the committed
- * entries and add its own, so that they do not join its read set.
+ * The outcome depends only on the query and the entries. No probe repeats what an empty page or another probe has shown, and
+ * the only thing remembered is the key of a witness, which a get confirms at a fraction of the cost of a scan. The probes of a
+ * transaction read the committed entries and add its own, so that they do not join its read set.
  */
 import { bytesToLatin1, latin1ToBytes, utf8DecodeLossy, utf8Encode } from '../../base/index.ts'
 import { invalidArgument, txScopeOf } from '../../client/index.ts'
@@ -44,6 +45,16 @@ const GMT = /^s[a-z]{3},?#20.{1,50}#20GMT/i
 const OTHER_TIME = /^(?:\d{9,19}(?:\.\d{1,9})?|\d{4}-\d\d-\d\d[T ].{0,80}[\w\]])$/
 /** The spelling of a time that is not in ISO 8601. */
 const OTHER: Spelling = { clock: 'other', fraction: '', zone: 'other' }
+/** Most stored times have this spelling, and a page examines that of each match. */
+const DATE_JSON = /^s\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z!$/
+const OF_DATE: Spelling = { clock: 'T00:00:00', fraction: '.000', zone: 'Z' }
+
+/** A range of entries, with absolute bounds. */
+export interface Gap {
+  readonly prefix: string
+  readonly start?: string
+  readonly end?: string
+}
 
 interface Spelling {
   /** The separator and the time of day, with zeros for its digits. Empty for a day. */
@@ -56,6 +67,12 @@ interface Spelling {
 /** Whether the term is a time in a field without a type. */
 export function isUntypedTime({ name, part, isTyped }: Term): boolean {
   return !isTyped && name !== 'startsWith' && spellingOf(part) !== undefined
+}
+
+/** The spelling that the stored times must suit. Undefined if only the term's type matters. */
+function spellingOfTerm({ name, value, part, text = part }: Term): Spelling | undefined {
+  if (name === 'startsWith') return undefined
+  return spellingOf(text) ?? (typeof value === 'string' && OTHER_TIME.test(value) ? OTHER : undefined)
 }
 
 /** The keys that the terms select. A cursor names them as dates, so that it stays valid whether or not they are converted. */
@@ -86,18 +103,27 @@ export class Probe {
   readonly #base: string
   readonly #source: Source
   readonly #uncommitted: (prefix: string) => string[]
+  readonly #witnesses: Map<string, string>
   readonly #reads = new Map<string, Promise<string[]>>()
+  #gap: Gap | undefined
 
   constructor(catalog: Catalog, index: Index, source: Source) {
     const hooks = txScopeOf(source)?.hooks
     this.#index = index
+    this.#witnesses = catalog.witnesses
     this.#base = catalog.layout.prefixOf(index)
     this.#source = hooks ? sourceOf(catalog, hooks.requestOptions()) : source
     this.#uncommitted = (prefix) => {
+      if (hooks === undefined) return []
       const namespace = bytesToLatin1(catalog.scope.namespace)
-      const keys = hooks?.writtenKeys(namespace + bytesToLatin1(utf8Encode(prefix))) ?? []
+      const keys = hooks.writtenKeys(namespace + bytesToLatin1(utf8Encode(prefix)))
       return keys.map((key) => utf8DecodeLossy(latin1ToBytes(key.slice(namespace.length))))
     }
+  }
+
+  /** Notes that the query has found no committed entry in this range, not even a stale one. */
+  noteGap(gap: Gap): void {
+    if (gap.start === undefined || gap.end === undefined || gap.start < gap.end) this.#gap = gap
   }
 
   /** Converts the times of the fields that hold the JSON of a `Date`. */
@@ -124,14 +150,31 @@ export class Probe {
     checked: readonly Term[],
     matches: readonly { readonly key: string }[],
   ): Promise<FlotillaError | undefined> {
-    for (const term of checked) {
-      if (term.isTyped || (term.name === 'where' && matches.length > 0)) continue
+    let open = checked.filter(({ isTyped, name }) => !isTyped && (name !== 'where' || matches.length === 0))
+    if (open.length === 0 || (matches.length === 0 && (await this.#hasKnownWitness(open)))) return undefined
+    const time = matches.length === 0 ? open.findLast(isUntypedTime) : undefined
+    // The neighbours of a time have the query's values in the earlier fields.
+    if (time !== undefined && (await this.#neighbours(terms, time)).length > 0)
+      open = open.filter((term) => term.position >= time.position || spellingOfTerm(term) !== undefined)
+    for (const term of open) {
       const parts = matches.map(({ key }) => partAt(key, this.#base, term.position))
       if (!parts.some((part) => this.#isWitness(term, part))) parts.push(...(await this.#parts(terms, term)))
       const error = this.#wrongType(term, parts) ?? this.#wrongSpelling(term, parts)
       if (error !== undefined) return error
     }
     return undefined
+  }
+
+  /** For the first field, any entry of the right type has the effect of a witness, because a neighbour then is one. */
+  async #hasKnownWitness(terms: readonly Term[]): Promise<boolean> {
+    const key = this.#witnesses.get(this.#index.name)
+    if (!key?.startsWith(this.#base)) return false
+    const isShown = (term: Term): boolean =>
+      term.position === 0 && term.part[0] === key[this.#base.length] && spellingOfTerm(term) === undefined
+    if (!terms.every(isShown)) return false
+    if ((await this.#source.getMany([key]))[0] !== undefined) return true
+    this.#witnesses.delete(this.#index.name)
+    return false
   }
 
   #wrongType(term: Term, parts: readonly string[]): FlotillaError | undefined {
@@ -144,9 +187,7 @@ export class Probe {
   }
 
   #wrongSpelling(term: Term, parts: readonly string[]): FlotillaError | undefined {
-    const isOther = typeof term.value === 'string' && OTHER_TIME.test(term.value)
-    const text = term.text ?? term.part
-    const given = term.name === 'startsWith' ? undefined : (spellingOf(text) ?? (isOther ? OTHER : undefined))
+    const given = spellingOfTerm(term)
     const fallback = this.#defaultOf(term)
     if (given === undefined || term.part === fallback) return undefined
     const other = parts.find((part) => part !== fallback && !isComparable(term, given, part))
@@ -198,7 +239,11 @@ export class Probe {
     const fields = prefixOfTerms(terms, term.position)
     const text = term.text ?? term.part
     const at = this.#base + fields + (term.name === 'where' ? text : startOfTime(text))
-    const sides = [{ end: at, reverse: true }, { start: at }]
+    const gap = this.#gap?.prefix === this.#base + fields ? this.#gap : undefined
+    // The neighbour on the side of an empty page lies beyond that page.
+    const end = at === gap?.end ? gap.start : at
+    const start = at === gap?.start ? gap.end : at
+    const sides = [...(end === undefined ? [] : [{ end, reverse: true }]), ...(start === undefined ? [] : [{ start }])]
     return (await Promise.all(sides.map((side) => this.#read(term, fields, side)))).flat()
   }
 
@@ -206,9 +251,11 @@ export class Probe {
   async #read({ position }: Term, fields: string, bounds: Partial<EntryRange>): Promise<string[]> {
     const range = { prefix: this.#base + fields, limit: 1, ...bounds }
     const id = JSON.stringify(range)
-    const keys = this.#reads.get(id) ?? Array.fromAsync(this.#source.scan(range), ({ key }) => utf8DecodeLossy(key))
-    this.#reads.set(id, keys)
-    return [...(await keys), ...this.#uncommitted(this.#base + fields)].map((key) => partAt(key, this.#base, position))
+    const read = this.#reads.get(id) ?? Array.fromAsync(this.#source.scan(range), ({ key }) => utf8DecodeLossy(key))
+    this.#reads.set(id, read)
+    const keys = await read
+    if (position === 0 && keys[0] !== undefined) this.#witnesses.set(this.#index.name, keys[0])
+    return [...keys, ...this.#uncommitted(this.#base + fields)].map((key) => partAt(key, this.#base, position))
   }
 }
 
@@ -258,6 +305,7 @@ function partAt(key: string, base: string, position: number): string {
 
 /** Returns undefined unless the encoded value is a day or a time. */
 function spellingOf(part: string): Spelling | undefined {
+  if (DATE_JSON.test(part)) return OF_DATE
   const match = ENCODED_TIME.exec(part)
   if (match === null) return GMT.test(part) ? OTHER : undefined
   const [, clock = '', fraction = '', zone = ''] = match

@@ -157,6 +157,41 @@ collectionTest(
   },
 )
 
+collectionTest('an empty page is probed only beyond its bounds, and still rejects', async ({ db, spawn }) => {
+  const process = spawn()
+  const events = new Collection(process.db, 'events', { indexes: { at: { fields: ['kind', 'at'] } } })
+  await events.putMany([
+    ['a', { kind: 'a', at: TEN }],
+    ['b', { kind: 'b', at: '2027-03-03 10:00:00+00' }],
+  ])
+  const [early, earlier, late] = [new Date(1), new Date(0), new Date('2028-01-01')]
+  const list = (kind: string, bounds: object) => events.list({ index: 'at', where: { kind }, ...bounds })
+  const empty = [{ from: late }, { to: early }, { from: earlier, to: early }, { from: late, to: early }]
+  const trips = []
+  for (const bounds of empty) {
+    trips.push(await process.roundTrips(async () => assert.deepEqual(await list('a', bounds), { items: [] })))
+    await assert.rejects(list('b', bounds), MISSPELT)
+  }
+  assert.deepEqual(trips, [2, 2, 3, 5])
+  const own = new Collection(db, 'events')
+  const afterDeletion = db.transact(async (tx) => {
+    await own.in(tx).del('b')
+    await own.in(tx).list({ index: 'at', where: { kind: 'b' }, from: early })
+  })
+  await assert.rejects(afterDeletion, MISSPELT)
+})
+
+collectionTest('an entry that has shown the type of a field counts only while it exists', async ({ spawn }) => {
+  const process = spawn()
+  const events = new Collection(process.db, 'events', { indexes: AT })
+  const list = (at: unknown) => events.list({ index: 'at', where: { at } } as never)
+  await events.put('a', { at: 'text' })
+  assert.deepEqual(await list('none'), { items: [] })
+  await assert.rejects(list(7), INVALID)
+  await events.put('a', { at: 7 })
+  await assert.rejects(list('none'), INVALID)
+})
+
 collectionTest(
   'a bound is not converted beside a time in another spelling, whatever was queried before',
   async ({ db }) => {
