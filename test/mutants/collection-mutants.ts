@@ -262,8 +262,9 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
     id: 'collection: trust a write to restore an unchanged entry',
     area: 'collections',
     file: 'src/recipes/collection/backfill.ts',
-    before: 'before.key === key) ?? true',
-    after: 'before.key === key && before.index.unique) ?? true',
+    before: 'all.filter((each) => this.#mayLack(each))',
+    after:
+      'all.filter((each) => this.#mayLack(each) && (this.#lacked.get(each.id)?.[0] ?? each).revision === each.revision)',
     breaks: 'rebuild restores every missing entry',
   },
   {
