@@ -86,8 +86,8 @@ test('a record that one writer keeps overwriting is checked, repaired, reported 
 test('the writers of a record cannot starve its check, repair or build, although they keep changing another index', () =>
   TestCluster.with({ stores: 1 }, async (cluster) => {
     const db = cluster.client
-    const indexes = { team: { fields: ['team'] }, flag: { fields: ['flag'] } }
-    const users = new Collection<{ team: string; flag?: boolean }>(db, 'users', { indexes })
+    const indexes = { team: { fields: ['team'] }, flag: { fields: ['flag'] } } as const
+    const users = new Collection<{ team: string; flag?: boolean }, typeof indexes>(db, 'users', { indexes })
     await users.build()
     await putRaw(db, [
       ['busy', { team: 'red' }],
@@ -103,7 +103,7 @@ test('the writers of a record cannot starve its check, repair or build, although
       assert.equal((await users.check(options)).missing, 2)
       assert.equal((await users.rebuild(options)).missing, 2)
       assert.deepEqual(idsOf(await users.list({ index: 'team' })), ['busy', 'idle'])
-      await new Collection(db, 'users', { indexes: { both: { fields: ['team', 'flag'] } } }).build(options)
+      await new Collection<unknown>(db, 'users', { indexes: { both: { fields: ['team', 'flag'] } } }).build(options)
       await assertClean(users)
     } finally {
       isStopped = true
