@@ -180,8 +180,12 @@ class TableCheck {
 
   async #checkData(all: TableIndex): Promise<readonly Defect[]> {
     const { visit, select, stepBytes = STEP_BYTES } = this.#options
-    for (const { start, end, blocks } of stepsOf(select?.(all) ?? all.entries(), stepBytes)) {
-      const bytes = await this.#read(start, end - start)
+    const steps = stepsOf(select?.(all) ?? all.entries(), stepBytes)
+    // A buffer for each step would cause a major garbage collection for every few tables. A visitor may keep its blocks.
+    const stepBytesMax = steps.reduce((most, { start, end }) => Math.max(most, end - start), 0)
+    const buffer = visit === undefined ? Buffer.allocUnsafeSlow(stepBytesMax) : undefined
+    for (const { start, end, blocks } of steps) {
+      const bytes = await this.#read(start, end - start, buffer)
       for (const { handle, after, upTo } of blocks) {
         const at = handle.offset - start
         const isUsable =
@@ -198,9 +202,8 @@ class TableCheck {
     return isSound(bytes, 0, handle) ? await contentOf(bytes, 0, handle) : undefined
   }
 
-  async #read(offset: number, length: number): Promise<Buffer> {
+  async #read(offset: number, length: number, bytes = Buffer.allocUnsafeSlow(length)): Promise<Buffer> {
     await this.#options.pace?.(length)
-    const bytes = Buffer.allocUnsafeSlow(length)
     const bytesRead =
       this.#options.syncReads?.read(this.#file.fd, bytes, length, offset) ??
       (await this.#file.read(bytes, 0, length, offset)).bytesRead
