@@ -10,7 +10,7 @@ export const VERSION: string = readJson(`${ROOT}package.json`).version ?? RELEAS
 export const COMMIT: string = readJson(`${ROOT}dist/build-info.json`).commit ?? 'unknown'
 
 /** As in `engines` of package.json. */
-const NODE_MIN = '26.1'
+const NODE_MIN = '26.15'
 
 /** npm only warns about an older Node, on which a store would misjudge its disk or fail much later. */
 export function requireSupportedNode(version = process.versions.node): void {

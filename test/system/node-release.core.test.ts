@@ -12,8 +12,8 @@ import { temporaryDirectory } from '../support/temporary-directory.ts'
 const OLDEST: string = JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8')).engines.node.slice(2)
 
 test('the supported releases are those of `engines`', () => {
-  for (const version of [`${OLDEST}.0`, '26.10.0', '100.0.0']) requireSupportedNode(version)
-  for (const version of ['20.20.2', '26.0.9'])
+  for (const version of [`${OLDEST}.0`, '26.100.0', '100.0.0']) requireSupportedNode(version)
+  for (const version of ['20.20.2', '26.9.0'])
     assert.throws(() => requireSupportedNode(version), {
       code: 'UNAVAILABLE',
       message: new RegExp(`Node ${OLDEST} or`),
