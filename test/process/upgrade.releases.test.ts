@@ -1,4 +1,4 @@
-/** Rolling upgrades from the last release, beyond that of `upgrade.core.test.ts`. */
+/** Rolling upgrades from the last release, beyond that of `upgrade.process.test.ts`. */
 import { test } from 'node:test'
 import { RELEASES, reasonToSkip } from '../support/earlier-build.ts'
 import { upgradeFrom } from './rolling-upgrade.ts'

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { hash } from 'node:crypto'
-import { cpSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
+import { cpSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import path from 'node:path'
-import { type TestContext, test } from 'node:test'
+import { test } from 'node:test'
 import { gunzipSync } from 'node:zlib'
 import { encodeBlock, RecordPacker } from '../../../../src/chunks/index.ts'
 import { readManifest } from '../../../../tools/backup/manifest.ts'
@@ -18,24 +18,7 @@ import { startStore } from '../../../support/cluster/running-store.ts'
 import { ROOT } from '../../../support/places.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 import { startProxy } from '../../intercepting-proxy.ts'
-
-async function flotilla({ url }: { readonly url: string }, ...args: string[]) {
-  const ran = await run(['-e', url, ...args])
-  assertExit(ran, 0)
-  return JSON.parse(ran.stdout) as { backup: string; keys: number; lost: number; changes?: number }
-}
-
-/** Both shards have several chunks, one of which ends at a key of the maximum length. */
-async function startSource(t: TestContext) {
-  const source = await startFlotilla(t)
-  for (const side of ['!', '~']) {
-    await source.client.put(side.padEnd(4096, '!'), Buffer.alloc(1024 * 1024, 0xff))
-    await Promise.all(Array.from({ length: 300 }, (_, i) => source.put(`${side}key${i}`, `"é${i}\n`.repeat(i * 4))))
-  }
-  await source.client.put(Buffer.alloc(4096, 0xff), '')
-  await source.put('session', 'x', 600)
-  return source
-}
+import { flotilla, startSource } from './source.ts'
 
 for (const format of ['ndjson', 'binary']) {
   test(`a parallel ${format} backup resumes at its point in time, and no key is read back`, async (t) => {
@@ -147,31 +130,6 @@ test('verification counts changed and deleted keys, but not additional ones', as
   assert.deepEqual([ran.exitCode, JSON.parse(ran.stdout).different], [1, 2])
 })
 
-for (const change of ['changed', 'deleted'])
-  test(`verification finds a ${change} key with a TTL, and reads back no permanent keys`, async (t) => {
-    const [source, target, folder] = [await startSource(t), await startTarget(t), temporaryDirectory(t)]
-    await flotilla(source, 'backup', folder)
-    const read: string[] = []
-    const proxy = await startProxy(t, target, (url, body) => {
-      if (url === '/batch') read.push(...JSON.parse(String(body)).ops.map(keyOf))
-      return url === '/snapshots' && (change === 'changed' ? target.put('session', 'y', 600) : target.delete('session'))
-    })
-    const ran = await run(['-e', proxy.url, 'restore', folder])
-    assert.deepEqual([ran.exitCode, JSON.parse(ran.stdout).different, read], [1, 1, ['session']])
-  })
-
-test('verification reads the keys back if a proxy fails the checksums, and retries those reads', async (t) => {
-  const [source, target, folder] = [await startSource(t), await startTarget(t), temporaryDirectory(t)]
-  await flotilla(source, 'backup', folder)
-  const failures = [{ status: 500 }, { status: 429 }]
-  const proxy = await startProxy(t, target, (url) =>
-    url.includes('/checksum') ? { status: 504 } : url === '/batch' && failures.pop(),
-  )
-  const { exitCode, stdout, stderr } = await run(['-e', proxy.url, 'restore', folder])
-  assert.deepEqual([exitCode, JSON.parse(stdout).keys, failures], [0, 604, []])
-  assert.equal(stderr.match(/verifying key by key/g)?.length, 1)
-})
-
 test('a chunk that is corrupted in transit fails a backup, and a file that vanishes fails a restore', async (t) => {
   const [source, target, folder] = [await startSource(t), await startTarget(t), temporaryDirectory(t)]
   const corrupting = await startProxy(t, source, (url) => url.includes('/chunk') && 'corrupt')
@@ -181,25 +139,6 @@ test('a chunk that is corrupted in transit fails a backup, and a file that vanis
   assertExit(await run(['-e', proxy.url, 'restore', folder]), 1)
 })
 
-test('binary backups can be incremental and salvaged, and are never the base of an NDJSON backup', async (t) => {
-  const [source, target, folder] = [await startSource(t), await startTarget(t), temporaryDirectory(t)]
-  await source.delete('session')
-  const full = await flotilla(source, 'backup', folder, '--format', 'binary')
-  await Promise.all([source.put('!key7', 'later'), source.delete('~key8')])
-  assert.equal((await flotilla(source, 'backup', folder, '--format', 'binary', '--incremental')).changes, 2)
-  await flotilla(target, 'restore', folder)
-  assert.deepEqual(await target.contents(), await source.contents())
-  assert.equal((await flotilla(source, 'backup', folder, '--incremental')).changes, undefined)
-
-  const file = path.join(full.backup, '000001.chunks')
-  truncateSync(file, readFileSync(file).length - 1)
-  await target.wipe()
-  assertExit(await run(['-e', target.url, 'restore', full.backup]), 1)
-  assertExit(await run(['backup-cat', file]), 1)
-  const { keys, lost } = await flotilla(target, 'restore', full.backup, '--salvage')
-  assert.deepEqual([keys + lost, lost > 0, Object.keys(await target.contents()).length], [603, true, keys])
-})
-
 test('stored backups of every format restore', async (t) => {
   for (const format of [1, 2, 3]) {
     const [target, folder] = [await startTarget(t), temporaryDirectory(t)]
@@ -207,17 +146,6 @@ test('stored backups of every format restore', async (t) => {
     await flotilla(target, 'restore', folder)
     assert.equal(Object.keys(await target.contents()).length, (await readManifest(new FolderStorage(folder))).keys)
   }
-})
-
-test('a large import is ingested, and the last line of a key wins', async (t) => {
-  const [target, file] = [await startTarget(t), path.join(temporaryDirectory(t), 'large.ndjson')]
-  const entries = Array.from({ length: 6_000 }, (_, i) => [`k${(i * 7) % 5_000}`, String(i).padEnd(3_000)])
-  const lines = entries.map(([key, value]) => JSON.stringify({ key, value, ttl: key === 'k7' ? 600 : null }))
-  writeFileSync(file, lines.join('\n'))
-  const proxy = await startProxy(t, target)
-  assert.equal((await flotilla(proxy, 'import', file)).keys, 6_000)
-  assert.deepEqual([proxy.targets.includes('/batch'), await target.contents()], [false, Object.fromEntries(entries)])
-  await target.assertTtl('k7', 600)
 })
 
 test('the bulk routes validate their input and respect roles and prefixes', async (t) => {
