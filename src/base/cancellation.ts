@@ -1,5 +1,3 @@
-import { removeAt } from './lists.ts'
-
 /**
  * The subset of `AbortSignal` that request handling uses. `Cancellation` implements it cheaply enough for every
  * request, whereas `AbortController` allocates an event, an error and a stack trace on each abort.
@@ -26,7 +24,7 @@ export class Cancellation implements CancelSignal {
 
   removeEventListener(_type: 'abort', listener: () => void): void {
     const index = this.#listeners.indexOf(listener)
-    if (index >= 0) removeAt(this.#listeners, index)
+    if (index >= 0) this.#listeners.splice(index, 1)
   }
 
   abort(reason?: string): void {

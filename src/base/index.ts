@@ -71,7 +71,6 @@ export {
   subtractRanges,
 } from './key-range.ts'
 export { LIMITS } from './limits.ts'
-export { appended, NONE, removeAt, shorten, sortBy } from './lists.ts'
 export { type Logger, type LogLevel, silentLogger } from './log.ts'
 export { writeOrDrop } from './lossy-write.ts'
 export { MemoryBudget, type MemoryShare } from './memory-budget.ts'

@@ -6,7 +6,6 @@
  * Entries are kept in insertion order, except that a delete moves the last entry into the gap. The order never depends
  * on the hashes, which keeps simulations deterministic.
  */
-import { appended } from './lists.ts'
 
 /** Random per process, to prevent hash flooding. */
 const SEED = crypto.getRandomValues(new Int32Array(1))[0] as number
@@ -20,8 +19,8 @@ let lastKey = ''
 let lastHash = computeHash(lastKey)
 
 export class KeyMap<Value> implements Iterable<[string, Value]> {
-  #keys: string[] = []
-  #values: Value[] = []
+  readonly #keys: string[] = []
+  readonly #values: Value[] = []
   /**
    * Each slot holds a hash and the entry's position plus one (0 means empty). The slot count is a power of two, and the
    * load factor is at most 0.5.
@@ -66,8 +65,8 @@ export class KeyMap<Value> implements Iterable<[string, Value]> {
       this.#values[position] = value
       return previous
     }
-    this.#keys = appended(this.#keys, key)
-    this.#values = appended(this.#values, value)
+    this.#keys.push(key)
+    this.#values.push(value)
     const size = this.#keys.length
     if (slots !== undefined) {
       slots[slot] = hashOfKey(key)

@@ -15,7 +15,7 @@
  * follow its value. In a scan, `more` has 2 added if any item has a TTL, and the TTLs follow the items.
  * If a counting scan omits items, `more` has 4 added, and the reply ends with their number in 4 bytes.
  */
-import { appended, unreachable } from '../base/index.ts'
+import { unreachable } from '../base/index.ts'
 import { ByteReader, ByteWriter, pack, unpack } from '../machine/index.ts'
 import { type Decoded, decoded, undecodable } from './encoding/decoded.ts'
 import { FieldReader } from './encoding/field-reader.ts'
@@ -165,8 +165,8 @@ function readHot(kind: 'write' | 'get' | 'scan', reader: ByteReader): Reply {
 
 function readValues(reader: ByteReader): (Found | undefined)[] {
   const count = reader.u16()
-  let values: (Found | undefined)[] = []
-  for (let i = 0; i < count && !reader.failed; i++) values = appended(values, readFound(reader))
+  const values: (Found | undefined)[] = []
+  for (let i = 0; i < count && !reader.failed; i++) values.push(readFound(reader))
   return values
 }
 

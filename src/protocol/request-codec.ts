@@ -12,7 +12,7 @@
  *
  * The binary layouts cannot change, because decoders reject trailing bytes.
  */
-import { appended, LIMITS, NONE, type TraceContext } from '../base/index.ts'
+import { LIMITS, type TraceContext } from '../base/index.ts'
 import { ByteReader, ByteWriter, pack, unpack } from '../machine/index.ts'
 import { type Decoded, decoded, undecodable } from './encoding/decoded.ts'
 import { FieldReader } from './encoding/field-reader.ts'
@@ -149,8 +149,7 @@ export function decodeRequest(bytes: Uint8Array): Decoded<Request> {
   if (!isLinearizableRead(value)) extensions.voucher = undefined
   // The request is not shared yet, so it is extended in place.
   const open = value as Partial<Record<keyof Extensions, unknown>>
-  for (const name of EXTENSIONS_OF[value.kind] ?? NONE)
-    if (extensions[name] !== undefined) open[name] = extensions[name]
+  for (const name of EXTENSIONS_OF[value.kind] ?? []) if (extensions[name] !== undefined) open[name] = extensions[name]
   if (extensions.revocation !== undefined) open.revocation = extensions.revocation
   return request
 }
@@ -194,11 +193,11 @@ function readGet(reader: ByteReader): Request {
   const rangeEpoch = reader.u32()
   const consistency = readConsistency(reader)
   const count = reader.u16()
-  let keys: string[] = []
+  const keys: string[] = []
   for (let i = 0; i < count && !reader.failed; i++) {
     const length = reader.u16()
     if (length < 1 || length > LIMITS.keyBytesMax) reader.fail()
-    keys = appended(keys, reader.latin1(length))
+    keys.push(reader.latin1(length))
   }
   return { kind: 'get', shard, rangeEpoch, consistency, keys }
 }

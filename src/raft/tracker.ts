@@ -3,7 +3,6 @@
  * elections. It modifies progress only when the membership changes.
  */
 
-import { shorten } from '../base/index.ts'
 import { membersOf } from './membership.ts'
 import { Progress } from './progress.ts'
 import { jointIndex, jointVote, majorityIndex, majorityVote, quorumSize, type VoteOutcome } from './quorum.ts'
@@ -83,7 +82,7 @@ export class Tracker {
 
   #majorityMatch(half: readonly Progress[]): number {
     const scratch = this.#scratch
-    shorten(scratch, half.length)
+    scratch.length = half.length
     for (let i = 0; i < half.length; i++) scratch[i] = (half[i] as Progress).matchIndex
     return majorityIndex(scratch)
   }
@@ -95,7 +94,7 @@ export class Tracker {
 
   #majorityRead(half: readonly Progress[]): number {
     const scratch = this.#scratch
-    shorten(scratch, half.length)
+    scratch.length = half.length
     for (let i = 0; i < half.length; i++) scratch[i] = (half[i] as Progress).confirmedReadId
     return majorityIndex(scratch)
   }

@@ -1,5 +1,5 @@
 import type { Key, Shard } from '../../shard-map/index.ts'
-import { AssertionFailure, appended, LIMITS, present, rangeContains } from '../base/index.ts'
+import { AssertionFailure, LIMITS, present, rangeContains } from '../base/index.ts'
 import { type ErrorValue, FlotillaError, type ReplyTo, type RequestKind, type RequestOf } from '../protocol/index.ts'
 import type { IdempotentRetry } from './idempotent-retry.ts'
 import { deadlineOf, until } from './route.ts'
@@ -74,12 +74,11 @@ function partitionByShard<Item, Result, Kind extends RequestKind>(
       context.cache.locate(work.keyOf(present(work.items[position], 'item'))),
       'the shard of a key',
     )
-    const before = byShard.get(id)
-    byShard.set(id, before === undefined ? [position] : appended(before, position))
+    const own = byShard.get(id)
+    if (own === undefined) byShard.set(id, [position])
+    else own.push(position)
   }
-  let parts: Part[] = []
-  for (const own of byShard.values()) parts = appended(parts, { positions: own, retry: retry?.part() })
-  return parts
+  return Array.from(byShard.values(), (own) => ({ positions: own, retry: retry?.part() }))
 }
 
 function isInOneShard<Item, Result, Kind extends RequestKind>(

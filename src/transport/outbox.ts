@@ -4,7 +4,7 @@
  *
  * Large requests and replies leave part of each frame free. Small ones fill that space, and so overtake a backlog.
  */
-import { FLOW, shorten } from '../base/index.ts'
+import { FLOW } from '../base/index.ts'
 import type { Channel } from './channels.ts'
 import {
   ENTRY_BYTES,
@@ -102,7 +102,7 @@ export class Outbox {
   }
 
   recycle(frame: OutgoingFrame): void {
-    shorten(frame.values, HEADER_VALUES)
+    frame.values.length = HEADER_VALUES
     frame.bytes = 0
     this.#spare = frame
   }

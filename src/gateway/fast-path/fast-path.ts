@@ -8,7 +8,8 @@
  * (`fast-connection.ts`). Whatever it accepts (`request-head.ts`), Node's parser must read in the same way, which a test
  * verifies.
  *
- * With Node's parser instead, unbatched gets reach 0.81 times the rate and puts 0.84 (`bench run`, two cores, Node 20).
+ * With Node's parser instead, unbatched gets and puts reach 0.73 times the rate, and with Hono too, 0.50 (`bench run -w mix`,
+ * two cores, Node 26).
  */
 import type { Server } from 'node:http'
 import type { Socket } from 'node:net'

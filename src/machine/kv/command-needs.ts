@@ -1,5 +1,5 @@
 /** Lists the keys and ranges that a command reads, so that the store can fetch them before it applies the command. */
-import { KeyMap, NONE, unreachable } from '../../base/index.ts'
+import { KeyMap, unreachable } from '../../base/index.ts'
 import type { Needs } from '../machine.ts'
 import type { DecodedCommand } from './decoded-commands.ts'
 import { dedupRowsOf } from './idempotency/apply.ts'
@@ -47,7 +47,7 @@ function addOwnNeeds(decoded: Exclude<DecodedCommand, { kind: 'once' }>, needs: 
       if (decoded.commit !== undefined) needTransaction(decoded.commit.transaction, needs)
       if (decoded.commit?.once !== undefined)
         needs.keys.push(dedupRow(decoded.attempt.home, 0, decoded.commit.once.key))
-      for (const receipt of decoded.commit?.receipts ?? NONE) needs.keys.push(receiptRow(decoded.attempt.home, receipt))
+      for (const receipt of decoded.commit?.receipts ?? []) needs.keys.push(receiptRow(decoded.attempt.home, receipt))
       return
     case 'finish':
       participant.needsOfFinish(decoded, needs)

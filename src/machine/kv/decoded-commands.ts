@@ -2,7 +2,6 @@
  * A FIFO cache that avoids decoding each command twice, for `needs` and for `apply`. Commands are applied in the order
  * of their `needs` calls. `needs` may be repeated for a command that had to wait for earlier ones.
  */
-import { shorten } from '../../base/index.ts'
 import { decodeKvCommand } from './command.ts'
 
 export type DecodedCommand = ReturnType<typeof decodeKvCommand>
@@ -32,7 +31,7 @@ export class DecodedCommands {
       const waiting = this.#waiting[this.#next]
       this.#waiting[this.#next++] = undefined
       if (this.#next === this.#waiting.length) {
-        shorten(this.#waiting, 0)
+        this.#waiting.length = 0
         this.#next = 0
       }
       if (waiting?.command === command) return waiting.decoded

@@ -2,7 +2,7 @@
  * Limits the stored bytes that one command reads and rewrites. The rejection changes a command's meaning, so it applies
  * only to commands that the leader has flagged. Logs hold unflagged ones too. The constants are part of the log's format.
  */
-import { isMetadataRow, LIMITS, NONE } from '../../base/index.ts'
+import { isMetadataRow, LIMITS } from '../../base/index.ts'
 import { commandReads, decodeKvCommand, operationsOf } from './command.ts'
 import { FLAG_READ_LIMIT } from './extended-commands.ts'
 import { specOf } from './operation-table.ts'
@@ -19,9 +19,9 @@ export const OVERSIZED = {
 } as const satisfies KvResult
 
 export function valueKeysOf(command: Uint8Array): readonly string[] {
-  if (!commandReads(command)) return NONE
+  if (!commandReads(command)) return []
   const decoded = decodeKvCommand(command)
-  if (decoded.kind === 'malformed') return NONE
+  if (decoded.kind === 'malformed') return []
   const keys: string[] = []
   for (const operation of operationsOf(decoded)) if (specOf(operation).reads === 'record') keys.push(operation.key)
   return keys

@@ -1,5 +1,5 @@
 /** Executes single-key operations and assigns revisions. The caller checks the range epoch and locks. */
-import { appended, assert, incremented, integerBytes, KeyMap, present, unreachable } from '../../base/index.ts'
+import { assert, incremented, integerBytes, KeyMap, present, unreachable } from '../../base/index.ts'
 import type { MachineData } from '../machine.ts'
 import { canFail } from './operation-table.ts'
 import { OVERSIZED } from './read-limit.ts'
@@ -56,8 +56,8 @@ export class RecordWriter {
   /** Executes the operations in order. A failed condition affects only its own operation. */
   each(operations: readonly KvOperation[], data: MachineData): KvResult {
     if (this.isOversized) return OVERSIZED
-    let results: KvOperationResult[] = []
-    for (const operation of operations) results = appended(results, this.operation(operation, data))
+    const results: KvOperationResult[] = []
+    for (const operation of operations) results.push(this.operation(operation, data))
     return { kind: 'operations', results }
   }
 
@@ -86,14 +86,14 @@ export class RecordWriter {
     const revisionBefore = this.revision
     const records: Staged = new KeyMap()
     const view = new StagedData(records, data)
-    let results: KvOperationResult[] = []
+    const results: KvOperationResult[] = []
     for (let index = 0; index < operations.length; index++) {
       const result = this.operation(present(operations[index], 'an operation'), view)
       if (result.kind === 'condition-failed') {
         this.revision = revisionBefore
         return { kind: 'aborted', index, revision: result.revision, ...(result.reason && { reason: result.reason }) }
       }
-      results = appended(results, result)
+      results.push(result)
     }
     const { revision } = this
     this.revision = revisionBefore

@@ -16,7 +16,7 @@
  * The stored and summary forms omit values, and never contain a failed condition. Readers fail their `ByteReader` on
  * invalid input, and their result is then meaningless.
  */
-import { appended, assert, INCREMENT_FAILURES, type IncrementFailure } from '../../base/index.ts'
+import { assert, INCREMENT_FAILURES, type IncrementFailure } from '../../base/index.ts'
 import type { ByteReader } from '../byte-reader.ts'
 import type { ByteWriter } from '../byte-writer.ts'
 import type { KvOperationResult, KvResult, KvWrite } from './types.ts'
@@ -154,8 +154,8 @@ function writeWireResult(writer: ByteWriter, result: KvOperationResult): void {
 
 export function readWireResults(reader: ByteReader): readonly KvOperationResult[] {
   const count = reader.u16()
-  let results: KvOperationResult[] = []
-  for (let i = 0; i < count && !reader.failed; i++) results = appended(results, readWireResult(reader))
+  const results: KvOperationResult[] = []
+  for (let i = 0; i < count && !reader.failed; i++) results.push(readWireResult(reader))
   return results
 }
 

@@ -19,7 +19,7 @@
  *   14  locked         2 length, key, holder
  *   15  aborted by an increment: 2 index, 8 revision or 0, 1 reason
  */
-import { appended, unreachable } from '../../base/index.ts'
+import { unreachable } from '../../base/index.ts'
 import {
   type ByteReader,
   type ByteWriter,
@@ -187,10 +187,10 @@ export function readKvResult(reader: ByteReader): KvResult {
 
 function readWritten(reader: ByteReader): readonly KvCheck[] {
   const count = reader.u32()
-  let written: KvCheck[] = []
+  const written: KvCheck[] = []
   for (let i = 0; i < count && !reader.failed; i++) {
     const revision = reader.u53()
-    written = appended(written, { key: reader.latin1(reader.u16()), revision })
+    written.push({ key: reader.latin1(reader.u16()), revision })
   }
   return written
 }

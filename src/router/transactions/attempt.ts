@@ -40,7 +40,7 @@
  * `src/store/contention/contention-manager.ts` lists what saves work on hot keys. Safety does not depend on any of it.
  */
 import type { Key, Shard } from '../../../shard-map/index.ts'
-import { appended, present, rangeContains } from '../../base/index.ts'
+import { present, rangeContains } from '../../base/index.ts'
 import {
   ATTEMPT_ID_CHARS,
   COMMIT_RETENTION_MS,
@@ -139,7 +139,7 @@ export class Attempt {
   /** The transaction, partitioned by shard. */
   readonly #partitions: readonly Partition[]
   readonly #attempt: KvAttempt
-  #prepared: Prepared[] = []
+  readonly #prepared: Prepared[] = []
   readonly #defersFinish: boolean
   /** The receipts, if `prepare` carries them instead of `decide`. */
   readonly #staged: InstanceReceipts | undefined
@@ -206,7 +206,7 @@ export class Attempt {
     const { result } = response
     if (result.kind !== 'prepared') throw this.#failureOf(response, partition)
     const name = { id: attempt.id, part, number: result.number }
-    this.#prepared = appended(this.#prepared, { name, partition, results: result.results })
+    this.#prepared.push({ name, partition, results: result.results })
   }
 
   /** A read-only transaction needs no decision: its reads are consistent if all locks were held at the same time. */

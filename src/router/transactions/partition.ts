@@ -1,6 +1,6 @@
 /** Partitions a transaction by shard. */
 import type { Key, Shard } from '../../../shard-map/index.ts'
-import { appended, present, rangeContains, sortBy } from '../../base/index.ts'
+import { present, rangeContains } from '../../base/index.ts'
 import type { KvTransaction } from '../../machine/index.ts'
 import type { KeySpan } from '../../protocol/index.ts'
 
@@ -21,31 +21,27 @@ interface Locator {
 
 interface MutablePartition {
   readonly shard: Shard
-  checks: number[]
+  readonly checks: number[]
   readonly ranges: { readonly position: number; readonly span: KeySpan }[]
-  operations: number[]
+  readonly operations: number[]
 }
 
 /** Returns one piece per affected shard, in key order. */
 export function partitionTransaction(whole: KvTransaction, locator: Locator): Partition[] {
   const byShard = new Map<Shard, MutablePartition>()
-  let partitions: MutablePartition[] = []
   const partitionAt = (key: Key): MutablePartition => {
     const shard = present(locator.locate(key), 'the shard of a key')
     const known = byShard.get(shard)
     if (known !== undefined) return known
     const partition = { shard, checks: [], ranges: [], operations: [] }
     byShard.set(shard, partition)
-    partitions = appended(partitions, partition)
     return partition
   }
   whole.checks.forEach(({ key }, position) => {
-    const partition = partitionAt(key)
-    partition.checks = appended(partition.checks, position)
+    partitionAt(key).checks.push(position)
   })
   whole.operations.forEach(({ key }, position) => {
-    const partition = partitionAt(key)
-    partition.operations = appended(partition.operations, position)
+    partitionAt(key).operations.push(position)
   })
   whole.ranges.forEach(({ start, end }, position) => {
     let from: Key | undefined = start
@@ -56,7 +52,8 @@ export function partitionTransaction(whole: KvTransaction, locator: Locator): Pa
       from = isLast ? undefined : shard.end
     }
   })
-  return sortBy(partitions, ({ shard }) => shard.start).map((partition) => transactionOf(whole, partition))
+  const partitions = [...byShard.values()].sort((a, b) => (a.shard.start < b.shard.start ? -1 : 1))
+  return partitions.map((partition) => transactionOf(whole, partition))
 }
 
 /** Partitions a piece again after a split. The indexes still refer to the whole transaction. */

@@ -5,7 +5,7 @@
  * A deleted row stays until a state record covers the delete, because an earlier flush would write the older state,
  * whose lock table still needs the row.
  */
-import { assert, shorten } from '../../base/index.ts'
+import { assert } from '../../base/index.ts'
 import type { LazyPut, LazyRow } from '../data-store.ts'
 import type { GroupId } from '../log-store.ts'
 
@@ -68,7 +68,7 @@ export class LazyRows {
       else if (entry.isDeleted) this.#remove(entry)
       else entry.isPutCovered = true
     }
-    shorten(uncovered, kept)
+    uncovered.length = kept
   }
 
   /** Removes and returns all entries, unordered. */

@@ -33,7 +33,7 @@
  * - Installing or destroying a replica changes the engine directly. `drop` first discards the group's writes and the
  *   flushed generations.
  */
-import { assert, isIntentRow, shorten } from '../../base/index.ts'
+import { assert, isIntentRow } from '../../base/index.ts'
 import { belongsTo, metadataRowsOf, reachesMetadataRows } from '../data-keys.ts'
 import type { DataKey, GroupState, KeyRange, LazyPut, LazyRow, SortedRun } from '../data-store.ts'
 import type { GroupId } from '../log-store.ts'
@@ -295,9 +295,9 @@ export class Overlay {
       this.#uncoveredPrevious[kept] = this.#uncoveredPrevious[i]
       kept++
     }
-    shorten(groups, kept)
-    shorten(this.#uncoveredKeys, kept)
-    shorten(this.#uncoveredPrevious, kept)
+    groups.length = kept
+    this.#uncoveredKeys.length = kept
+    this.#uncoveredPrevious.length = kept
   }
 }
 

@@ -1,4 +1,4 @@
-import { assert, shorten } from '../../base/index.ts'
+import { assert } from '../../base/index.ts'
 import type { Entry, HardState } from '../../raft/index.ts'
 import { BATCH_HEADER_BYTES, type BatchHeader, footerBytes, sealBatch, viewOf } from './layout.ts'
 import {
@@ -80,8 +80,8 @@ export class BatchBuffer {
 
   clear(): void {
     this.#length = BATCH_HEADER_BYTES
-    shorten(this.#offsets, 0)
-    shorten(this.#groups, 0)
+    this.#offsets.length = 0
+    this.#groups.length = 0
     if (this.#bytes.length > BYTES_KEPT_MAX) this.#replaceBytes(BYTES_MIN)
   }
 

@@ -38,7 +38,7 @@
  * - No turn delays the renewal or the expiry of a lease. Their senders declare them as control traffic or overdue.
  * - A reservation behind a stuck lock holds nothing back, because that would not free its keys.
  */
-import { type Clock, LIMITS, NONE, type Timer } from '../../base/index.ts'
+import { type Clock, LIMITS, type Timer } from '../../base/index.ts'
 import {
   type Access,
   accessOf,
@@ -242,7 +242,7 @@ export class Reservations {
 
   /** Rejects the waiting requests of a replica that no longer leads. */
   drop(replica: Replica, error: ErrorValue): void {
-    const all = this.#queues.get(replica)?.all ?? NONE
+    const all = this.#queues.get(replica)?.all ?? []
     this.#queues.delete(replica)
     for (const { wait, isOver } of all) if (wait !== undefined && !isOver) respondWithError(wait.call, error)
   }
@@ -295,7 +295,7 @@ export class Reservations {
 
   /** The transaction's own turn or, for its `access`, an open one that it may take. */
   #turnOf(replica: Replica, { id, isReturning, deadlineMs }: Contender, access: Access | undefined) {
-    const all = this.#queues.get(replica)?.all ?? NONE
+    const all = this.#queues.get(replica)?.all ?? []
     const own = id === undefined ? undefined : all.find(({ turn, isOver }) => turn?.id === id && !isOver)
     if (own !== undefined || isReturning || access === undefined) return own
     return all.find(

@@ -23,7 +23,7 @@
  */
 
 import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'
-import { appended, LIMITS, ownerOfRow, partitionPoint, rangeContains, type Timer } from '../../base/index.ts'
+import { LIMITS, ownerOfRow, partitionPoint, rangeContains, type Timer } from '../../base/index.ts'
 import { encodeKvCommand, type KvExpiry, type KvHolder } from '../../machine/index.ts'
 import { DataStoreError, expiryRowsFrom, readExpiryRowKey } from '../../storage/index.ts'
 import { LocalCall } from '../replica/call.ts'
@@ -259,7 +259,7 @@ export class Expiry implements StoreService {
       const holder = machine.locks?.against(row.key, 'write')
       if (holder === undefined || this.#reserved.has(row.key)) continue
       this.#reserved.add(row.key)
-      byHolder.set(holder, appended(byHolder.get(holder) ?? [], row))
+      byHolder.getOrInsert(holder, []).push(row)
     }
     for (const locked of byHolder.values()) {
       const rangeEpoch = now.epoch.range

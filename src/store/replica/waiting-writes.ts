@@ -1,4 +1,4 @@
-import { assert, shorten } from '../../base/index.ts'
+import { assert } from '../../base/index.ts'
 import type { Call } from './call.ts'
 
 /**
@@ -104,7 +104,7 @@ export class WaitingWrites {
   #advance(): void {
     this.#head++
     if (this.#head === this.#proposed.length) {
-      shorten(this.#proposed, 0)
+      this.#proposed.length = 0
       this.#head = 0
     } else if (this.#head >= 1024) {
       this.#proposed.splice(0, this.#head)

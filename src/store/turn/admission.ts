@@ -30,7 +30,6 @@ import {
   FLOW,
   isBulk,
   LIMITS,
-  NONE,
   present,
   Shares,
   type TrafficClass,
@@ -123,7 +122,7 @@ export class Admission implements AdmissionObserver {
   /** Returns whether an accepted write may be proposed now. Otherwise it is rejected, or later passed to `resume`. */
   admit(replica: Replica, call: Call, { command, tokenName: tenant }: Request & { kind: 'write' }): boolean {
     if (call.charge !== undefined || call.observer === undefined) return true
-    const keys = replica.machine.valueKeys?.(command) ?? NONE
+    const keys = replica.machine.valueKeys?.(command) ?? []
     call.valueReads = keys.length
     const isPaced = this.#pacer.paces(replica) && call !== this.#paced && classOf(call, 0) !== 'control'
     if (keys.length === 0 && !isBulk(command.length) && !isPaced) return true

@@ -1,5 +1,5 @@
 import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'
-import { assert, type Clock, FLOW, LIMITS, shorten } from '../../base/index.ts'
+import { assert, type Clock, FLOW, LIMITS } from '../../base/index.ts'
 import { commandKeys, type KvResult, type Needs, type StateMachine } from '../../machine/index.ts'
 import { decodeMembershipChange, type Entry } from '../../raft/index.ts'
 import type { DataKey, DataReader, DataWriter, FlushControl, GroupStates, ViewPinning } from '../../storage/index.ts'
@@ -92,9 +92,9 @@ export class Applier {
   #step(replica: Replica): boolean {
     const { queue, machine } = replica
     const needs = this.#needs
-    shorten(needs.keys, 0)
-    shorten(needs.heads, 0)
-    shorten(needs.ranges, 0)
+    needs.keys.length = 0
+    needs.heads.length = 0
+    needs.ranges.length = 0
     const keepsPrevious = replica.changes?.keepsPrevious === true
     needs.wantsPrevious = keepsPrevious
     let count = 0
@@ -137,7 +137,7 @@ export class Applier {
         }
         isInMemory = staysInMemory
         for (const key of needs.heads) needs.keys.push(key)
-        shorten(needs.heads, 0)
+        needs.heads.length = 0
       }
       bytes += entry.data.length
       count++

@@ -47,7 +47,6 @@ import {
   present,
   type RpcRecorder,
   SuspendAwareClock,
-  shorten,
   silentTracer,
   type Timer,
 } from '../../base/index.ts'
@@ -601,7 +600,7 @@ export class Loop {
         replica.held = false
         this.wake(replica)
       }
-      shorten(this.#held, 0)
+      this.#held.length = 0
       this.#schedule()
     })
   }

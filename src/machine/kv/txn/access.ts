@@ -1,6 +1,6 @@
 /** The keys that a request reads and writes. Leaders use them to order contending requests; applying never does. */
 import type { Key } from '../../../../shard-map/index.ts'
-import { NONE, rangeContains } from '../../../base/index.ts'
+import { rangeContains } from '../../../base/index.ts'
 import type { KeyRange } from '../../../storage/index.ts'
 import { decodeKvCommand, operationsOf, transactionOf } from '../command.ts'
 import { isConditional, isWrite } from '../operation-table.ts'
@@ -13,7 +13,7 @@ export interface Access {
   readonly deleted: readonly KeyRange[]
 }
 
-export const NO_ACCESS: Access = { reads: new Set(), writes: new Set(), scanned: NONE, deleted: NONE }
+export const NO_ACCESS: Access = { reads: new Set(), writes: new Set(), scanned: [], deleted: [] }
 
 export function accessOf(command: Uint8Array): Access {
   const outer = decodeKvCommand(command)
@@ -28,7 +28,7 @@ export function accessOf(command: Uint8Array): Access {
     if (isWrite(operation)) writes.add(operation.key)
     if (!isWrite(operation) || isConditional(operation)) reads.add(operation.key)
   }
-  return { reads, writes, scanned: ranges.map(({ start, end }) => ({ start, end })), deleted: NONE }
+  return { reads, writes, scanned: ranges.map(({ start, end }) => ({ start, end })), deleted: [] }
 }
 
 /** Whether `writer` changes anything that `reader` has read. */

@@ -1,7 +1,7 @@
 /** The locks of one participant, held from `prepare` to `finish`. See `lock-table.ts` and `lock-codec.ts`. */
 
 import type { Key } from '../../../../shard-map/index.ts'
-import { appended, type KeyMap, LIMITS, sortBy } from '../../../base/index.ts'
+import { type KeyMap, LIMITS } from '../../../base/index.ts'
 import type { KeyRange } from '../../../storage/index.ts'
 import type { CachedIntent } from './cached-intent.ts'
 import type { KvHolder, LockMode } from './lock-types.ts'
@@ -23,16 +23,12 @@ export interface WrittenKey {
 }
 
 export function newLockSet(holder: KvHolder, keys: KeyMap<LockMode>, ranges: readonly KeyRange[]): LockSet {
-  let written: WrittenKey[] = []
+  const written: WrittenKey[] = []
   for (let i = 0; i < keys.size; i++) {
     const key = keys.keys[i] as Key
-    if (keys.values[i] === 'write') written = appended(written, { key, cached: undefined })
+    if (keys.values[i] === 'write') written.push({ key, cached: undefined })
   }
-  return { holder, keys, ranges, written: sortBy(written, keyOf) }
-}
-
-function keyOf({ key }: WrittenKey): Key {
-  return key
+  return { holder, keys, ranges, written: written.sort((a, b) => (a.key < b.key ? -1 : 1)) }
 }
 
 /** The most bytes of keys that a participant receives in a command without the extended flag. */

@@ -3,7 +3,7 @@
  * and exists only while it is non-empty.
  */
 import type { Key } from '../../../../shard-map/index.ts'
-import { assert, KeyMap, LIMITS, present, rangeContains, removeAt } from '../../../base/index.ts'
+import { assert, KeyMap, LIMITS, present, rangeContains } from '../../../base/index.ts'
 import type { KeyRange } from '../../../storage/index.ts'
 import { lockSetBytes, TABLE_BYTES } from './lock-codec.ts'
 import { isLarge, type LockSet, newLockSet } from './lock-set.ts'
@@ -137,7 +137,7 @@ export class LockTable {
     if (lockSet.ranges.length > 0) this.#ranged.delete(lockSet)
     const index = this.#lockSets.indexOf(lockSet)
     assert(index >= 0, 'the lock set is not in the table')
-    removeAt(this.#lockSets, index)
+    this.#lockSets.splice(index, 1)
     this.#bytes -= lockSetBytes(lockSet)
     if (isLarge(lockSet)) this.#largeBytes -= lockSetBytes(lockSet)
     leave(this.#byAttempt, lockSet.holder.id, lockSet)
@@ -178,6 +178,6 @@ function enter(index: KeyMap<LockSet[]>, name: string, lockSet: LockSet): void {
 function leave(index: KeyMap<LockSet[]>, name: string, lockSet: LockSet): void {
   const holds = present(index.delete(name), 'the index entry of a lock set')
   if (holds.length === 1) return
-  removeAt(holds, holds.indexOf(lockSet))
+  holds.splice(holds.indexOf(lockSet), 1)
   index.set(name, holds)
 }

@@ -10,7 +10,6 @@
  * large batch does not block transactions on other keys.
  */
 import type { Key } from '../../../../shard-map/index.ts'
-import { appended, NONE } from '../../../base/index.ts'
 import type { MachineData, Needs } from '../../machine.ts'
 import { RETENTION_MS as DEDUP_RETENTION_MS, isInRetryWindow } from '../idempotency/apply.ts'
 import { decodeDedupRecord, dedupRow, encodeDedupRecord } from '../idempotency/dedup-record.ts'
@@ -144,11 +143,11 @@ export class Participant {
   finish(part: Finish, clockMs: number, data: MachineData): KvResult {
     const lockSet = this.locks?.get(part)
     if (lockSet === undefined) return { kind: 'finished', isHeld: false, written: [] }
-    let written: KvCheck[] = []
+    const written: KvCheck[] = []
     for (const { key, cached } of lockSet.written) {
       const revision =
         cached === undefined ? this.#finishRow(key, part, clockMs, data) : this.#finishCached(cached, part, data)
-      if (revision !== undefined) written = appended(written, { key, revision })
+      if (revision !== undefined) written.push({ key, revision })
     }
     this.locks?.release(part)
     if (this.locks?.isEmpty === true) this.locks = undefined
@@ -272,7 +271,7 @@ function checkDeadline({ deadlineMs }: KvAttempt, clockMs: number): KvResult | u
 }
 
 function lockSetFor(holder: KvHolder, transaction: KvTransaction, instance: Key | undefined): LockSet {
-  const ranges = transaction.ranges.length === 0 ? NONE : transaction.ranges.map(({ start, end }) => ({ start, end }))
+  const ranges = transaction.ranges.length === 0 ? [] : transaction.ranges.map(({ start, end }) => ({ start, end }))
   const modes = modesOf(transaction)
   if (instance !== undefined) modes.set(instance, 'write')
   return newLockSet(holder, modes, ranges)

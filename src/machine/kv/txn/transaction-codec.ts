@@ -6,7 +6,7 @@
  *   each range  1 has an end, 2 length of start, 2 length of end, 2 number of keys found, start, end, keys
  *   operations  see `operation-codec.ts`
  */
-import { appended, LIMITS } from '../../../base/index.ts'
+import { LIMITS } from '../../../base/index.ts'
 import type { ByteReader } from '../../byte-reader.ts'
 import type { ByteWriter } from '../../byte-writer.ts'
 import { limitExceeded, operationBytes, readOperation, writeOperation } from '../operation-codec.ts'
@@ -75,10 +75,10 @@ export function readTransaction(reader: ByteReader): KvTransaction | string {
   const checkCount = reader.u16()
   const rangeCount = reader.u8()
   const operationCount = reader.u16()
-  let checks: KvCheck[] = []
+  const checks: KvCheck[] = []
   const ranges: KvRangeCheck[] = []
-  let operations: KvWrite[] = []
-  for (let i = 0; i < checkCount && !reader.failed; i++) checks = appended(checks, readCheck(reader))
+  const operations: KvWrite[] = []
+  for (let i = 0; i < checkCount && !reader.failed; i++) checks.push(readCheck(reader))
   for (let i = 0; i < rangeCount && !reader.failed; i++) {
     const range = readRange(reader)
     if (typeof range === 'string') return `range ${i}: ${range}`
@@ -90,7 +90,7 @@ export function readTransaction(reader: ByteReader): KvTransaction | string {
     const operation = readOperation(reader, true, i < checks.length ? checks[i]?.key : undefined)
     if (typeof operation === 'string') return `operation ${i}: ${operation}`
     if (operation.kind === 'get') return `operation ${i} must be a write`
-    operations = appended(operations, operation)
+    operations.push(operation)
   }
   const transaction = { checks, ranges, operations }
   return excessOf(transaction, LIMITS.atomicBatchOpsMax) ?? transaction
