@@ -1,6 +1,7 @@
 /** The port between `BaseClient` and its two transports, a router and HTTP. All arguments are already validated. */
 
 import type { Key } from '../../shard-map/index.ts'
+import type { KeyRange } from '../base/index.ts'
 import type { KvOperation } from '../machine/index.ts'
 import type { OperationName } from '../protocol/coordination/index.ts'
 import type { Consistency, MachineCommand } from '../protocol/index.ts'
@@ -65,6 +66,8 @@ export interface Backend extends Reader {
   execute(command: MachineCommand, call: CallContext): Promise<unknown>
   /** See `Router.coordinate`. */
   coordinate(name: OperationName, target: Key, fields: object, call: CallContext): Promise<object>
+  /** See `ClientScope.cachedShard`. */
+  cachedShard(key: Key): KeyRange | undefined
   admin(request: AdminRequest): Promise<unknown>
   snapshot(range: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<SnapshotReader>
   /** `begin` must be called in the iterator's first step, so that validation errors reject that step. */

@@ -276,6 +276,7 @@ export class BaseClient implements Client {
       },
       lookUp: async (request, options = {}) =>
         await this.#send('read', this.#begin('getMany', options), (backend, own) => backend.lookUp(request, own)),
+      cachedShard: (key) => this.#backend.cachedShard(key),
       track: (options, acquire) => acquire(options),
     }
   }

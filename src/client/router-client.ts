@@ -1,7 +1,7 @@
 /** The client over a router, which sends requests directly to the stores. Used in-process and over NATS. */
 
 import type { Key, ShardId } from '../../shard-map/index.ts'
-import { integerBytes, LIMITS, present } from '../base/index.ts'
+import { integerBytes, type KeyRange, LIMITS, present } from '../base/index.ts'
 import type { KvOperation, KvOperationResult } from '../machine/index.ts'
 import { FlotillaError } from '../protocol/error-api/index.ts'
 import type { Found, MachineCommand } from '../protocol/index.ts'
@@ -193,6 +193,10 @@ class RouterBackend implements Backend {
       (options) => this.#router.txn(request, { ...options, revisions, turn }),
       ({ succeeded, results }) => ({ succeeded, results: results.map(fromResult) }),
     )
+  }
+
+  cachedShard(key: Key): KeyRange | undefined {
+    return this.#router.cachedLeader(key)?.shard
   }
 
   execute(command: MachineCommand, call: CallContext): Promise<unknown> {

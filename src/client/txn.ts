@@ -15,6 +15,7 @@ const FIELDS_OF = {
   holds: ['prefix', 'start', 'end', 'holds'],
 } as const
 
+const FIELDS = [...new Set(Object.values(FIELDS_OF).flat())]
 const COMPARISONS = ['revision', 'exists', 'value', 'holds'] as const
 
 export function checkTxnFields(request: TxnRequest): void {
@@ -49,7 +50,7 @@ export function hasRevisionCondition({ conditions }: RoutedRequest): boolean {
 }
 
 function toRouted(condition: TxnCondition): RoutedCondition {
-  rejectUnknownFields(condition, 'a condition', [...new Set(Object.values(FIELDS_OF).flat())])
+  rejectUnknownFields(condition, 'a condition', FIELDS)
   let target: (typeof COMPARISONS)[number] | undefined
   for (const name of COMPARISONS) {
     if (!(name in condition)) continue

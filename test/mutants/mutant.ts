@@ -329,7 +329,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/recipes/collection/adversity.test.ts',
     'test/recipes/collection/over-http.core.test.ts',
   ],
-  partitions: ['test/recipes/collection/partitions.test.ts'],
+  partitions: ['test/recipes/collection/partitions.test.ts', 'test/recipes/collection/group-commit.test.ts'],
   totals: ['test/recipes/collection/totals.test.ts'],
   'partition routes': ['test/features/collections/partitions.core.test.ts'],
   'transact route': ['test/features/collections/transact.core.test.ts'],

@@ -33,7 +33,15 @@
  */
 
 import type { Key } from '../../../shard-map/index.ts'
-import { EMPTY_BYTES, LIMITS, latin1ToBytes, parseTraceParent, present, utf8Encode } from '../../base/index.ts'
+import {
+  EMPTY_BYTES,
+  type KeyRange,
+  LIMITS,
+  latin1ToBytes,
+  parseTraceParent,
+  present,
+  utf8Encode,
+} from '../../base/index.ts'
 import type { KvCondition, KvOperation } from '../../machine/index.ts'
 import { type AttachedRange, turnParameter, type WireLookup } from '../../protocol/calls/index.ts'
 import { hasValue, isQuery, routingKeyOf, targetFieldOf } from '../../protocol/coordination/index.ts'
@@ -144,7 +152,7 @@ function openBackend(
   const sender = new CallSender(transport, webTimers)
   const sendDirect = (request: CallRequest) => transport.send({ ...request, abandonIf: ['not-ready'] })
   return new HttpBackend(
-    { transport, send: (request) => sender.send(request) },
+    { transport, send: (request) => sender.send(request), cachedShard: (key) => sender.cachedShard(key) },
     { transport, send: (request) => sendWithBackoff(webTimers, transport.closed, request, sendDirect) },
     options.identifiesAttempts,
   )
@@ -311,6 +319,10 @@ export class HttpBackend implements Backend {
     const { response } = await this.#send(request, call, routingKeyOf(name, target))
     if (response.json === undefined) throw responseError(response, isWrite)
     return response.json
+  }
+
+  cachedShard(key: Key): KeyRange | undefined {
+    return this.#batched.cachedShard?.(key)
   }
 
   async admin({ method, path, body, isWrite, limits }: AdminRequest): Promise<unknown> {

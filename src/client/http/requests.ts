@@ -1,6 +1,6 @@
 /** Sends the client's requests, retries idempotent writes, and converts failures to `FlotillaError`. */
 
-import { sleep } from '../../base/index.ts'
+import { type KeyRange, sleep } from '../../base/index.ts'
 import { isSingleUseKey } from '../../protocol/calls/index.ts'
 import { type ErrorCode, type ErrorValue, FlotillaError, needsUpgrade } from '../../protocol/error-api/index.ts'
 import type { CallRequest } from './calls/index.ts'
@@ -34,6 +34,8 @@ const FOREIGN_REJECTIONS: Readonly<Record<number, ErrorCode>> = {
 }
 
 export interface Channel {
+  /** See `ClientScope.cachedShard`. */
+  readonly cachedShard?: (key: string) => KeyRange | undefined
   readonly transport: HttpTransport
   send(request: CallRequest): Promise<HttpResponse>
 }

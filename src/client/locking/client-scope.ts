@@ -1,5 +1,6 @@
 /** Gives recipes access to the leases and bulk reads of a client, through any number of namespaces. */
 import type { Key } from '../../../shard-map/index.ts'
+import type { KeyRange } from '../../base/index.ts'
 import type { LookUp } from '../internals.ts'
 import type { ClientWorld } from '../transactions.ts'
 import type { EntryOf, Lock, LockOptions, RequestOptions, ScanOptions } from '../types.ts'
@@ -19,6 +20,8 @@ export interface ClientScope {
    */
   scanAtOnce(options: ScanOptions): Promise<EntryOf[] | undefined>
   readonly lookUp: LookUp
+  /** A range of one shard around a key, if earlier calls have revealed one. It may be outdated, and includes any namespace. */
+  cachedShard(key: Key): KeyRange | undefined
   /** Runs an acquisition so that closing a namespace cancels it, or releases its lock. */
   track<Held extends { readonly lock?: Lock }>(
     options: LockOptions,

@@ -86,7 +86,9 @@ export class CollectionClient {
         get:
           (_, method) =>
           (...call: unknown[]) =>
-            this.#forward(method as keyof Router, call),
+            method === 'cachedLeader'
+              ? router.cachedLeader(call[0] as string)
+              : this.#forward(method as keyof Router, call),
         has: () => false,
       }),
       async () => {},

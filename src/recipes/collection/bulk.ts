@@ -1,14 +1,15 @@
 /**
  * Writes many records in order, each atomically. A run of writes commits as one predicted transaction. After a conflict the
  * run is halved, down to an ordinary write, which takes its turn among other writers and explains a rejection.
- * In a partitioned collection, each partition has its own runs, and several proceed at a time.
+ * In a partitioned collection, each partition has its own runs. Many proceed at a time, and those of one shard share their
+ * requests (`group-commit.ts`).
  */
 import { errorMessage, LIMITS, present } from '../../base/index.ts'
 import { invalidArgument, type RequestOptions, throwIfAborted } from '../../client/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
 import { type Batch, isTooLarge, reporter, retrying, walk } from './batches.ts'
 import type { Catalog, Stored } from './definition.ts'
-import { type Copy, inLanes, Master } from './partitions.ts'
+import { type Copy, groupCommitOf, Master } from './partitions.ts'
 import { own } from './record-json.ts'
 import type { MaintenanceOptions, NewRecords, RecordTtl } from './types.ts'
 import { tryPredicted, type Write, type Written, writeAlone } from './writes.ts'
@@ -16,6 +17,8 @@ import { tryPredicted, type Write, type Written, writeAlone } from './writes.ts'
 const RUN_RECORDS_MAX = LIMITS.batchOpsMax - 1
 /** Enough for many partitions to fill their transactions. */
 const PARTITIONED_RECORDS_MAX = 10_000
+/** The partitions that are written at a time. They fill a transaction in each of a few shards. */
+const PARTITIONS_MAX = 256
 /** Ends a run early, so that large records need bounded memory. */
 const RUN_CHARS_MAX = LIMITS.batchBytesMax
 const SHOWN_CHARS_MAX = 100
@@ -42,20 +45,21 @@ export class BulkWriter {
   /** `guesses` predicts the stored versions of the first records, and saves reading them. */
   async write(writes: readonly Write[], guesses: readonly (Stored | undefined)[]): Promise<void> {
     const catalog = this.#catalog
+    // An idempotency key belongs to one run.
+    const groups = this.#countsExactly ? undefined : groupCommitOf(catalog)
     let olds = guesses
     let size = this.#sizeMax
     let hasConflicted = false
     const attempt = async (run: readonly Write[], request: () => RequestOptions): Promise<Written[] | undefined> => {
       const first = present(run[0], 'a write')
-      if (run.length > 1 || (this.#countsExactly && !hasConflicted)) {
+      if (run.length > 1 || ((this.#countsExactly || groups !== undefined) && !hasConflicted)) {
         const version = await catalog.forWrites(request)
-        if (olds.length < 2)
-          olds = await catalog.readRecords(
-            run.map(({ id }) => id),
-            request(),
-          )
-        const key = this.#countsExactly ? catalog.randomName() + catalog.randomName() : undefined
-        const results = await tryPredicted(catalog, version, run.slice(0, olds.length), olds, request, key)
+        if (olds.length < Math.min(2, run.length)) {
+          const ids = run.map(({ id }) => id)
+          olds = await (groups?.read(catalog, ids, request) ?? catalog.readRecords(ids, request()))
+        }
+        const mode = this.#countsExactly ? { idempotencyKey: catalog.randomName() + catalog.randomName() } : { groups }
+        const results = await tryPredicted(catalog, version, run.slice(0, olds.length), olds, request, mode)
         hasConflicted = results === undefined
         if (results === undefined) catalog.forget(version)
         if (results?.length !== 0) return results
@@ -138,13 +142,17 @@ export async function writeMany<Input>(
 /** As `BulkWriter`, for the records of any partitions. After an error, it still writes all records before the one it names. */
 class PartitionWriter {
   written = 0
-  hasReplaced = false
   readonly #master: Master
   readonly #options: RequestOptions
 
   constructor(master: Master, options: RequestOptions) {
     this.#master = master
     this.#options = options
+  }
+
+  /** It also covers earlier calls, because a sender that repeats records does so in many batches. */
+  get hasReplaced(): boolean {
+    return this.#master.groupCommit.expectsRepeats
   }
 
   async write(writes: readonly Write[], guesses: readonly undefined[]): Promise<void> {
@@ -160,8 +168,8 @@ class PartitionWriter {
         failure = { position, error: stoppedAt(this.#master, write.id, error) }
         break
       }
-    this.hasReplaced = false
-    await inLanes(parts.values(), async ({ copy, positions }) => {
+    let hasReplaced = false
+    const writePart = async (copy: Copy, positions: readonly number[]): Promise<void> => {
       const wanted = positions.filter((position) => position < (failure?.position ?? writes.length))
       const writer = new BulkWriter(copy, this.#options)
       const run = wanted.map((position) => present(writes[position], 'a write'))
@@ -172,8 +180,15 @@ class PartitionWriter {
         if (position < (failure?.position ?? writes.length)) failure = { position, error }
       }
       this.written += writer.written
-      this.hasReplaced ||= writer.hasReplaced
-    })
+      hasReplaced ||= writer.hasReplaced
+    }
+    // Unlike `inLanes`, this starts its lanes together, so that their requests form one group.
+    const left = parts.values()
+    const lane = async (): Promise<void> => {
+      for (const { copy, positions } of left) await writePart(copy, positions)
+    }
+    await Promise.all(Array.from({ length: Math.min(PARTITIONS_MAX, parts.size) }, lane))
+    this.#master.groupCommit.observe(hasReplaced, writes.length)
     if (failure !== undefined) throw failure.error
   }
 }

@@ -100,9 +100,13 @@ export class Catalog implements Declared {
 
   /** Reads up to 1,000 records with their revisions and TTLs, in one request. */
   async readRecords(ids: readonly string[], request: RequestOptions): Promise<(Stored | undefined)[]> {
+    return ids.length === 0 ? [] : await this.scope.getEntries(this.absoluteKeys(ids), request)
+  }
+
+  /** The keys of records, with the namespace, and one character per byte. */
+  absoluteKeys(ids: readonly string[]): string[] {
     const prefix = bytesToLatin1(this.scope.namespace)
-    const keys = ids.map((id) => prefix + toKey(this.layout.records + id))
-    return keys.length === 0 ? [] : await this.scope.getEntries(keys, request)
+    return ids.map((id) => prefix + toKey(this.layout.records + id))
   }
 
   /** Whether a write can start without reading or storing the definition. */

@@ -24,12 +24,12 @@ import { type Bytes, type Client, invalidArgument, type RequestOptions, type Txn
 import { retrying } from './batches.ts'
 import { type Declaration, type Declared, isSameIndex } from './declarations.ts'
 import { Catalog, type Definition, definitionText, type Version } from './definition.ts'
+import { GroupCommit } from './group-commit.ts'
 import type { Index } from './layout.ts'
 import { PARTITION_VALUES, partitionOfKey, partitionPath, toPartitionName } from './partition-names.ts'
 import { fieldOf, parseText } from './record-json.ts'
 import { type Source, toRequest } from './sources.ts'
 import type { MaintenanceOptions } from './types.ts'
-import type { Write } from './writes.ts'
 
 /** A write to a partition that is not among these reads its copy again. Each takes a few kilobytes. */
 const CACHED_MAX = 5_000
@@ -48,6 +48,7 @@ export function newCatalog(client: Client, name: string, declared: Declared): Ca
 
 /** A whole partitioned collection. It has no records of its own. */
 export class Master extends Catalog {
+  readonly groupCommit = new GroupCommit()
   /** The least recently used is first. */
   readonly #cached = new Map<string, Copy>()
   #isVerified = false
@@ -64,7 +65,7 @@ export class Master extends Catalog {
   }
 
   /** The partition of a new record, by the field as it will be stored. */
-  async partitionOf({ next }: Write): Promise<Copy> {
+  async partitionOf({ next }: NewRecord): Promise<Copy> {
     const record = parseText(await next(undefined, this.partitionFields))
     const field = String(this.partitionBy)
     return this.partition(fieldOf(record, field), `the field ${field}, which names the partition of a record,`)
@@ -133,10 +134,20 @@ export class Master extends Catalog {
   }
 }
 
+/** A write that needs no stored record. */
+interface NewRecord {
+  readonly next: (old: undefined, indexes: readonly Index[]) => Promise<string | undefined> | string | undefined
+}
+
 interface KeyRange {
   readonly prefix: string
   readonly start: Bytes
   readonly limit: number
+}
+
+/** Returns undefined unless the catalog is a partition. */
+export function groupCommitOf(catalog: Catalog): GroupCommit | undefined {
+  return catalog instanceof Copy ? catalog.master.groupCommit : undefined
 }
 
 /** One partition. */

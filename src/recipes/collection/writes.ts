@@ -3,7 +3,8 @@
  *
  * A write on its own first predicts that the definition is unchanged and that its new unique values are free, and makes
  * those predictions the conditions of one `txn`. If any is wrong, it runs again as an interactive transaction, which
- * reads whatever it needs, explains a violation, and takes its turn on a contended record.
+ * reads whatever it needs, explains a violation, and takes its turn on a contended record. The predicted transactions of
+ * creates and bulk writes in partitions can share a commit (`group-commit.ts`).
  *
  * An unchanged entry of a ready index is left alone unless the record has a TTL before or after the write, so its shard takes
  * no part in the commit. Only `rebuild` restores such an entry if it is missing.
@@ -20,7 +21,6 @@ import {
   type RequestOptions,
   type TransactOptions,
   type Tx,
-  type TxnCondition,
   toKey,
   toValue,
   txScopeOf,
@@ -28,9 +28,11 @@ import {
 import { FlotillaError } from '../../protocol/error-api/index.ts'
 import { isTooLarge } from './batches.ts'
 import { type Catalog, definitionText, type Stored, type Version, withoutIndexes } from './definition.ts'
+import { commitAlone, type GroupCommit, type RevisionCondition } from './group-commit.ts'
 import { type Amount, amountsOf, hasPassed, hasTtl, Increments, sumsOf } from './groups.ts'
 import { type Entries, entryTtl, type Index, type Layout } from './layout.ts'
 import { toPartitionName } from './partition-names.ts'
+import { groupCommitOf } from './partitions.ts'
 import { fieldOf, isJsonObject, parseRecord, parseText, recordText, roundedIntegers } from './record-json.ts'
 
 export interface Write {
@@ -112,12 +114,17 @@ export function toTxSource({ scope: { namespace } }: Catalog, hooks: CommitHooks
 
 export async function writeAlone(catalog: Catalog, write: Write, options: TransactOptions): Promise<Written> {
   const request = catalog.deadline(options, LIMITS.requestTimeoutMsDefault)
+  // Other writes can contend for their records, and would fail the rest of their group.
+  const groups = write.kind === 'create' ? groupCommitOf(catalog) : undefined
+  if (groups !== undefined) groups.creates++
   try {
-    return await writeOnce(catalog, write, request, options)
+    return await writeOnce(catalog, write, request, options, groups)
   } catch (error) {
     if (!isTooLarge(error) || !catalog.latest.indexes.some(({ multiEntry }) => multiEntry)) throw error
     // The old and the new entries lie in too many shards, but the new ones alone cannot.
-    return await writeOnce(catalog, { ...write, leavesEntries: true }, request, options)
+    return await writeOnce(catalog, { ...write, leavesEntries: true }, request, options, groups)
+  } finally {
+    if (groups !== undefined) groups.creates--
   }
 }
 
@@ -126,6 +133,7 @@ async function writeOnce(
   write: Write,
   request: () => RequestOptions,
   { ifHolding }: TransactOptions,
+  groups: GroupCommit | undefined,
 ): Promise<Written> {
   if (ifHolding === undefined) {
     const read = (): Promise<Stored | undefined> => catalog.client.getEntry(catalog.layout.record(write.id), request())
@@ -136,8 +144,18 @@ async function writeOnce(
     if (old === undefined && needsRecord(write)) return await nothingIn(catalog, request)
     const version = await catalog.forWrites(request)
     if (!isReadFirst && write.kind === 'put' && !isBlind(write, version)) old = await read()
-    const written = (await tryPredicted(catalog, version, [write], [old], request))?.[0]
-    if (written !== undefined) return written
+    const isCreate = write.kind === 'create'
+    if (!isReadFirst && groups?.expectsRepeats && groups.isBusy) [old] = await groups.read(catalog, [write.id], request)
+    const isTaken = isCreate && old !== undefined
+    const results = isTaken ? undefined : await tryPredicted(catalog, version, [write], [old], request, { groups })
+    // A repeated create is the most common conflict, and one read explains it.
+    if (isCreate && !isReadFirst && !isTaken && results === undefined) old = await read()
+    groups?.observe(old !== undefined)
+    if (isCreate && old !== undefined) {
+      if (write.skips?.(old.value)) return UNCHANGED
+      throw recordExists(catalog.layout, write.id)
+    }
+    if (results?.[0] !== undefined) return results[0]
     // The definition may have a new revision, even if its content is the same.
     catalog.forget(version)
   }
@@ -165,7 +183,7 @@ function isBlind({ kind, ifRevision }: Write, { definition }: Version): boolean 
 interface Prediction {
   readonly write: Write
   readonly written: Written
-  readonly conditions: TxnCondition[]
+  readonly conditions: RevisionCondition[]
   readonly operations: BatchOperation[]
   readonly differences: EntryChanges['differences']
   /** The unique entries that should name the record, and must be read first. */
@@ -187,7 +205,7 @@ export async function tryPredicted(
   writes: readonly Write[],
   olds: readonly (Stored | undefined)[],
   request: () => RequestOptions,
-  idempotencyKey?: string,
+  { groups, idempotencyKey }: { readonly groups?: GroupCommit | undefined; readonly idempotencyKey?: string },
 ): Promise<Written[] | undefined> {
   const building = version.definition.indexes.filter(({ total, ready }) => total && !ready)
   const positions = building.map((total) => catalog.layout.progressOf(total))
@@ -230,7 +248,7 @@ export async function tryPredicted(
     [...positions, ...predictions.flatMap(({ unread }) => unread)],
     request,
   )
-  const conditions: TxnCondition[] = positions.map((key) => ({ key, revision: entries.get(key)?.revision ?? 0 }))
+  const conditions: RevisionCondition[] = positions.map((key) => ({ key, revision: entries.get(key)?.revision ?? 0 }))
   const increments = new Increments()
   const operations: BatchOperation[] = []
   const results: Written[] = []
@@ -251,10 +269,16 @@ export async function tryPredicted(
     results.push(prediction.written)
   }
   if (operations.length === 0) return results
-  // The shard of the first write takes no locks, and a group is often hot.
-  operations.unshift(...increments.list().map(([key, delta]) => ({ op: 'increment', key, delta }) as const))
-  const options = idempotencyKey === undefined ? request() : { ...request(), idempotencyKey }
-  return (await catalog.commit(version, conditions, operations, options)) ? results : undefined
+  const commit = {
+    catalog,
+    version,
+    conditions,
+    increments: increments.list(),
+    operations,
+    bytes: total.bytes,
+    request: idempotencyKey === undefined ? request : () => ({ ...request(), idempotencyKey }),
+  }
+  return (await (groups === undefined ? commitAlone(commit) : groups.commit(commit))) ? results : undefined
 }
 
 /** A total that is being built counts only the ids that its build has passed. `read` must be validated at the commit. */
@@ -297,7 +321,7 @@ function predict(
   }
   const { puts, deletes, claims, releases, differences, abandoned } = changes
   if (abandoned.length > 0) return undefined
-  const conditions: TxnCondition[] = isBlind(write, version) ? [] : [{ key, revision: old?.revision ?? 0 }]
+  const conditions: RevisionCondition[] = isBlind(write, version) ? [] : [{ key, revision: old?.revision ?? 0 }]
   const unread = [...releases]
   const kept: string[] = []
   for (const { key: entry, isUnchanged } of claims) {

@@ -36,7 +36,7 @@ async function start(t: TestContext) {
   const { db, users } = await open('root')
   await users.create('a', { email: 'a@x', tags: ['one', 'two'] })
   await users.create('bé', { email: 'bé@x', tags: ['two'] })
-  return { base, db, users, open }
+  return { base, db, users, open, mock }
 }
 
 test('a page or find takes one request, also of a snapshot, and behind a proxy that rejects lists of calls', async (t) => {
@@ -113,4 +113,20 @@ test('a long value is found through a proxy that limits URLs', async (t) => {
     path === '/calls' || path.length > 8_000 ? new Response('', { status: path === '/calls' ? 404 : 414 }) : forward(),
   )
   assert.equal((await proxied.users.find('email', { email }))?.id, 'long')
+})
+
+test('with one endpoint, the partitions of a batch share a transaction', async (t) => {
+  const { db, mock } = await start(t)
+  const events = new Collection(db.namespace('ü/'), 'events', { partitionBy: 'tenant' })
+  const batch = (id: string) => ['a', 'b', 'c'].map((tenant) => [id, { tenant }] as const)
+  await events.createMany(batch('1'))
+  mock.resetCalls()
+  await events.createMany(batch('2'))
+  const bodies = mock.calls.map(({ arguments: [, init] }) => Buffer.from((init?.body ?? []) as Uint8Array))
+  assert.equal(
+    Buffer.concat(bodies)
+      .toString('latin1')
+      .match(/"then"/g)?.length,
+    1,
+  )
 })

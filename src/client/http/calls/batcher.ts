@@ -35,7 +35,7 @@ export class Batcher {
   #calls: PendingCall[] = []
   #unsettled = 0
   readonly #connections: Connections
-  readonly #hints: LeaderHints | undefined
+  readonly hints: LeaderHints | undefined
   #isScheduled = false
   #paceTimer: Timer | undefined
   #sweepTimer: Timer | undefined
@@ -46,8 +46,7 @@ export class Batcher {
     this.#timers = timers
     this.#connections = new Connections(transport)
     this.#fallback = fallback
-    if (transport.endpoints.length > 1 && !transport.wire.isRequestScoped)
-      this.#hints = new LeaderHints(transport, timers)
+    if (!transport.wire.isRequestScoped) this.hints = new LeaderHints(transport, timers)
   }
 
   /** Resolves with a response of any status. Rejects with `NoResponseError` if there is none. */
@@ -110,7 +109,7 @@ export class Batcher {
   /** Sends the queue's next calls to their leaders, and the remainder to the preferred gateway. */
   #dispatch(name: QueueName, queue: CallQueue, nowMs: number): void {
     let calls = queue.take(nowMs)
-    for (const [endpoint, group] of this.#hints?.route(calls, nowMs) ?? []) {
+    for (const [endpoint, group] of this.hints?.route(calls, nowMs) ?? []) {
       if (group.length < calls.length && !this.#connections.hasSpare(name)) break
       void this.#run(name, queue, group, endpoint)
       calls = calls.filter(({ batch }) => batch === undefined)
@@ -138,7 +137,7 @@ export class Batcher {
       for (const call of batch.unanswered) this.#fail(call, error)
     }
     // A request that its callers have cancelled says nothing about the gateway.
-    if (endpoint !== undefined && !list.signal?.aborted) this.#hints?.recordHealth(endpoint, isHealthy)
+    if (endpoint !== undefined && !list.signal?.aborted) this.hints?.recordHealth(endpoint, isHealthy)
     queue.open.splice(queue.open.indexOf(batch), 1)
     this.#connections.delete(batch)
     if (this.#unsettled > 0) this.#schedule()
@@ -146,7 +145,7 @@ export class Batcher {
 
   readonly #onResult: ResultHandler = (call, response) => {
     const { request } = call
-    if (call.wantsHint) this.#hints?.learn(response)
+    if (call.wantsHint) this.hints?.learn(response)
     if (response.status === STATUS_INTERRUPTED) {
       call.interruptions++
       if (request.isWrite) this.#fail(call, cancellation('TIMEOUT', [response.endpoint]))

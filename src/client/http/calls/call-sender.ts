@@ -1,5 +1,5 @@
 /** Sends calls in batches, or on their own routes if a proxy or middleware does not accept `POST /calls`. */
-import { utf8Encode } from '../../../base/index.ts'
+import { type KeyRange, utf8Encode } from '../../../base/index.ts'
 import { CALLS_TYPE } from '../../../protocol/calls/index.ts'
 import { randomName } from '../../web-world.ts'
 import {
@@ -39,6 +39,10 @@ export class CallSender {
     // An idempotency key allows a second attempt with the bare value.
     const needsKey = request.method === 'PUT' && isLarge(request) && request.headers?.['idempotency-key'] === undefined
     return this.#send(needsKey ? withIdempotencyKey(request) : request)
+  }
+
+  cachedShard(key: string): KeyRange | undefined {
+    return this.#batcher?.hints?.rangeOf(key)
   }
 
   #send(request: CallRequest): Promise<HttpResponse> {

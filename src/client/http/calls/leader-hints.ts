@@ -73,10 +73,9 @@ export class LeaderHints {
       const { routingKey, lostAttempts } = call.request
       // A retry follows the order of failover.
       if (routingKey === undefined || lostAttempts || call.rejections > 0) continue
-      const range = this.#ranges[this.#firstEndingAfter(routingKey)]
-      const isKnown = range !== undefined && range.start <= routingKey
-      call.wantsHint = !isKnown || range.refreshAtMs <= nowMs
-      if (!isKnown) continue
+      const range = this.rangeOf(routingKey)
+      call.wantsHint = range === undefined || range.refreshAtMs <= nowMs
+      if (range === undefined) continue
       if (call.wantsHint) range.refreshAtMs = nowMs + FRESH_MS
       const group = byLeader.get(range.leader)
       if (group === undefined) byLeader.set(range.leader, [call])
@@ -84,11 +83,16 @@ export class LeaderHints {
     }
     const byEndpoint = new Map<string, PendingCall[]>()
     for (const [leader, group] of byLeader) {
-      if (group.length < Math.min(calls.length, LOADED_CALLS)) continue
+      if (this.#gateways.size === 1 || group.length < Math.min(calls.length, LOADED_CALLS)) continue
       const endpoint = this.#endpointOf(leader, nowMs)
       if (endpoint !== undefined) byEndpoint.set(endpoint, group)
     }
     return byEndpoint
+  }
+
+  rangeOf(key: Key): Range | undefined {
+    const range = this.#ranges[this.#firstEndingAfter(key)]
+    return range !== undefined && range.start <= key ? range : undefined
   }
 
   /** Records the hint of a result, if it has one. It replaces every range that it overlaps. */

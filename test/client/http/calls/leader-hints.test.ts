@@ -277,7 +277,7 @@ scenario('a leader that is unlisted or whose gateway sends no hints is reached b
   assert.deepEqual([new Set(gateways.requests), gateways.probes], [new Set(['a1']), 1])
 })
 
-scenario('a client with one endpoint requests no hints', async (gateways) => {
+scenario('a client with one endpoint requests hints too, for the bounds of the shards', async (gateways) => {
   await putAll(gateways.connect(['a']), 'abc')
-  assert.equal(gateways.hints, 0)
+  assert.equal(gateways.hints, 3)
 })
