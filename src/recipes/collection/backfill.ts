@@ -82,6 +82,8 @@ export class RecordPass {
   readonly #unwritten = new Map<string, string>()
   /** By id, the entries that each record lacked in the last attempt, if its batch has not committed yet. */
   readonly #lacked = new Map<string, readonly Wanted[]>()
+  /** The revision of the definition in the last attempt. Under another, a record can have other entries. */
+  #lackedRevision = 0
 
   constructor(catalog: Catalog, repairs: boolean, indexes: readonly Index[], judge: Judge | undefined) {
     this.#judge = judge
@@ -209,6 +211,8 @@ export class RecordPass {
 
   async #compare({ items, version, request, options }: Batch): Promise<Comparison> {
     const { client, layout } = this.#catalog
+    if (version.revision !== this.#lackedRevision) this.#lacked.clear()
+    this.#lackedRevision = version.revision
     const result: Comparison = {
       conditions: new Map(),
       writes: [],

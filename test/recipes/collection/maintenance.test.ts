@@ -630,3 +630,26 @@ test('a build and a check keep their batches small enough for a slow schema', ()
     await slow.build()
     assert.equal((await slow.check()).entries, 1_600)
   }))
+
+collectionTest(
+  'a build gives entries to a record that becomes valid because another index is dropped',
+  async ({ db, spawn }) => {
+    const operator = spawn()
+    const tags = Array.from({ length: 40 }, (_, i) => `t${i}`)
+    const old = new Collection(db, 'tagged', { indexes: { a: { fields: ['a'], multiEntry: true } } })
+    await old.put('big', { a: tags, b: tags })
+    await old.put('small', { a: ['t0'], b: ['t0'] })
+    const next = new Collection(operator.db, 'tagged', { indexes: { b: { fields: ['b'], multiEntry: true } } })
+    await next.put('other', { b: ['other'] })
+    await operator.interleave(
+      'txn',
+      () => old.dropIndex('a'),
+      () => next.build(),
+    )
+    const { items } = await next.list({ index: 'b', where: { b: 't0' } })
+    assert.deepEqual(
+      items.map(({ id }) => id),
+      ['big', 'small'],
+    )
+  },
+)
