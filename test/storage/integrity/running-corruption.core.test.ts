@@ -19,6 +19,7 @@ import {
   openDataStore,
   UNKNOWN_GROUP,
 } from '../../../src/storage/index.ts'
+import { firstPage } from '../../../src/storage/kv-reads.ts'
 import { DATA_RANGE, engineKey } from '../../../src/storage/layout.ts'
 import { RecordCounter } from '../../../src/storage/sampling/record-counter.ts'
 import { poll } from '../../../tools/dev/cluster/poll.ts'
@@ -370,6 +371,38 @@ test('a tombstone that corruption has moved beyond its table deletes no key unno
   await engine.compact({ start: 'a', end: 'z' })
   await assert.rejects(engine.getMany(['key-1']), isDamaged)
 })
+
+const LARGE = 'v'.repeat(40_000)
+/** A key beside the range from `m` to `n`, and the keys of its table. A key that ends with `!` fills its block. */
+const NEIGHBOURS = [
+  ['in the next block', 'x-marked', ['a!', 'x-marked'], [false, true]],
+  ['in the next table', 'x-marked', ['x-marked', 'y'], [false, true]],
+  ['in the previous block', '9-marked!', ['9-marked!', 'x'], [true]],
+  ['in the previous table', '9-marked', ['9-marked'], [true]],
+] as const
+
+for (const [place, key, keys, directions] of NEIGHBOURS) {
+  test(`a scan fails if it may have ended at a corrupt key ${place}`, async (t) => {
+    const directory = path.join(temporaryDirectory(), 'level')
+    const options = { directory, cacheBytes: 0, writeBufferBytes: 1 << 20 }
+    const engine = await LevelKvStore.open(options, new ReadVerifier(directory, testClock))
+    t.after(() => engine.close())
+    // The first table spans the others, which therefore enter higher levels.
+    for (const table of [['0!', 'm1', 'm2', 'z'], keys]) {
+      const batch = engine.batch()
+      for (const each of table) batch.put(each, bytes(each.endsWith('!') ? LARGE : 'v'))
+      await batch.write()
+      await engine.settle()
+    }
+    const scan = (reverse: boolean) =>
+      firstPage(engine.iterate({ start: 'm', end: 'n' }, { reverse, keysOnly: false, pageBytes: 1 << 20 }), 10)
+    for (const reverse of directions) assert.equal((await scan(reverse)).length, 2)
+    const { file, offset, content } = blockWith(path.dirname(directory), key)
+    // This moves the key to the other side of the range.
+    flipBit(file, offset + content.indexOf(key), 6)
+    for (const reverse of directions) await assert.rejects(scan(reverse), isDamaged)
+  })
+}
 
 test('a Raft snapshot fails if a table becomes corrupt during its export', async (t) => {
   const { store, directory } = await running(t, 'none')

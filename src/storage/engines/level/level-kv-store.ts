@@ -25,7 +25,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
-import { assert, isError, present, SerialQueue } from '../../../base/index.ts'
+import { assert, isError, present } from '../../../base/index.ts'
 import { DataStoreError, type ViewHolder } from '../../data-store.ts'
 import { tableBytesFor } from '../../disk/file-sizes.ts'
 import { removeOwnFiles } from '../../files/index.ts'
@@ -41,6 +41,7 @@ import type {
   KvStore,
 } from '../../kv-store.ts'
 import { engineError } from '../engine-error.ts'
+import { SerialQueues } from '../serial-queues.ts'
 import type { Compression } from '../table-compression.ts'
 import { COMPRESSED_BLOCK_BYTES } from './block.ts'
 import {
@@ -104,6 +105,9 @@ export interface LevelOptions {
   readonly isTemporary?: boolean
 }
 
+/** Each occupies a thread of the pool until a running compaction ends. Evenly loaded shards often split together. */
+const URGENT_SETTLEMENTS_MAX = 2
+
 const SYNCED = { sync: true }
 /** A range that never contains keys. */
 const NO_KEYS = { start: '\x00', end: '\x00\x00' }
@@ -119,7 +123,7 @@ export class LevelKvStore implements KvStore {
   readonly #reads: LevelReads
   readonly #writeBufferBytes: number
   readonly #batchOwner: BatchOwner
-  readonly #settlements = new SerialQueue()
+  readonly #settlements = new SerialQueues(URGENT_SETTLEMENTS_MAX)
   /** An empty batch for the next caller. */
   #spare: BatchHooks | undefined
   #hasFailedWrite = false
@@ -406,7 +410,7 @@ export class LevelKvStore implements KvStore {
 
   /**
    * LevelDB interrupts a running compaction to write the memtable, but the request then waits for it, which can take many
-   * seconds. This returns as soon as the memtable's log is gone. Only one such request occupies the thread pool at a time.
+   * seconds. This returns as soon as the memtable's log is gone.
    */
   #settleUrgently(): Promise<void> {
     return new Promise((resolve, reject) => {

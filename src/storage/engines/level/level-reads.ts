@@ -28,7 +28,7 @@ import type {
 import { engineError } from '../engine-error.ts'
 import type { Coordinator } from './coordinator.ts'
 import type { Level, LevelHandle } from './level-handle.ts'
-import type { ReadCheck } from './read-verifier.ts'
+import type { ReadCheck, ScannedRange } from './read-verifier.ts'
 
 type NativeIterator = Iterator<Level, string, Uint8Array>
 
@@ -201,12 +201,12 @@ class LevelIterator implements EngineIterator {
   readonly #iterator: NativeIterator
   readonly #stop: StopSignal
   readonly #position: ScanPosition
-  readonly #range: EngineRange
+  readonly #range: ScannedRange
   readonly #check: ReadCheck | undefined
   readonly #onClosed: (iterator: LevelIterator) => void
   readonly #checksEachPage: boolean
   /** The ranges of the pages whose tables have not been verified. */
-  readonly #unchecked: EngineRange[] = []
+  readonly #unchecked: ScannedRange[] = []
   #reading: Promise<EngineEntry[]> | undefined
   /** Set once the native iterator is no longer needed. */
   #released: Promise<void> | undefined
@@ -225,7 +225,7 @@ class LevelIterator implements EngineIterator {
     this.#iterator = iterator
     this.#stop = stop
     this.#position = new ScanPosition(range, options.reverse)
-    this.#range = range
+    this.#range = { start: range.start, end: range.end, reverse: options.reverse }
     this.#remaining = limitOf(options)
     this.#checksEachPage = options.checksEachPage === true
     this.#check = check
@@ -237,7 +237,8 @@ class LevelIterator implements EngineIterator {
     // Asking for more than the limit ends the iterator within this read, so `verify` needs no trip to the thread pool.
     const page = await this.#read(itemsMax < this.#remaining ? itemsMax : this.#remaining + 1)
     this.#remaining -= page.length
-    this.#unchecked.push(this.#position.advance(page))
+    const { start, end } = this.#position.advance(page)
+    this.#unchecked.push({ start, end, reverse: this.#range.reverse === true })
     if (page.length === 0) await this.#finish()
     else if (this.#checksEachPage) await this.#checkPages()
     return page

@@ -6,9 +6,9 @@
  * Life cycle of a table:
  * 1. It appears in the MANIFEST, and gets a hard link (`table-set.ts`).
  * 2. The first read of its range loads verified copies of its index and filter (`verified-table.ts`).
- * 3. After every read, the verifier checks the data blocks that may have its keys, and the parts of the index and the filter
- *    that lead to them. A get that has found a value needs neither if only one block may have the key: a wrong turn would
- *    have found nothing.
+ * 3. After every read, the verifier checks the data blocks that it may have used, and the parts of the index and the filter
+ *    that lead to them. A get that has found a value needs no such part for its oldest candidate block: a wrong turn there
+ *    would have found nothing.
  * 4. A compaction copies it, unverified, into tables with valid checksums. The verifier then checks all inputs through their
  *    links. One altered key can disorder the merge and drop or revive any key of these inputs, so reads of their whole
  *    range wait for the result. So do writes, or the links could fill the disk.
@@ -65,11 +65,15 @@ const CACHE_BYTES = 128 * 1024 * 1024
 /** A failed read stops the store, so a check waits this long for a free file descriptor. */
 const DESCRIPTOR_WAIT = { delayMs: 50, attemptsMax: 600 }
 
+export interface ScannedRange extends EngineRange {
+  readonly reverse?: boolean
+}
+
 /** What a get has returned for each key. After a failed read, the verifier trusts no earlier check. */
 type Outcome = readonly (Uint8Array | undefined)[] | 'failed'
 
 /** Rejects with DAMAGED if a completed read of these keys and ranges may be wrong. */
-export type ReadCheck = (read: readonly (EngineKey | EngineRange)[], outcome?: Outcome) => Promise<void>
+export type ReadCheck = (read: readonly (EngineKey | ScannedRange)[], outcome?: Outcome) => Promise<void>
 
 export interface VerifierEvents extends Omit<TableEvents, 'compacted'> {
   /** A read has met a defect in a live table. */
@@ -214,7 +218,7 @@ export class ReadVerifier {
   }
 
   async #verify(
-    read: readonly (EngineKey | EngineRange)[],
+    read: readonly (EngineKey | ScannedRange)[],
     outcome: Outcome | undefined,
     startedAt: number,
   ): Promise<void> {
@@ -224,7 +228,11 @@ export class ReadVerifier {
     const tableReads = new Map<LiveTable, TableRead>()
     const lookups = read.map((each) => {
       const dependency = dependencyOf(each)
-      const tables = this.tables.overlapping(dependency).map((table) => {
+      const used =
+        typeof each === 'string'
+          ? this.tables.overlapping(dependency)
+          : this.tables.around(dependency, dependency.isReverse)
+      const tables = used.map((table) => {
         const tableRead = tableReads.getOrInsertComputed(table, tableReadOf)
         tableRead.lookups++
         return tableRead
@@ -429,12 +437,14 @@ export class ReadVerifier {
   }
 }
 
-function dependencyOf(read: EngineKey | EngineRange): Dependency {
-  if (typeof read !== 'string')
-    return { start: Buffer.from(read.start), end: Buffer.from(read.end), keyHash: undefined }
+function dependencyOf(read: EngineKey | ScannedRange): Dependency {
+  if (typeof read !== 'string') {
+    const isReverse = read.reverse === true
+    return { start: Buffer.from(read.start), end: Buffer.from(read.end), keyHash: undefined, isReverse }
+  }
   const end = Buffer.from(`${read}\0`)
   const start = end.subarray(0, -1)
-  return { start, end, keyHash: filterHash(start) }
+  return { start, end, keyHash: filterHash(start), isReverse: false }
 }
 
 function meets(read: EngineKey | EngineRange, range: EngineRange): boolean {
@@ -463,19 +473,20 @@ function tableReadOf(table: LiveTable): TableRead {
   return { table, verified: undefined, lookups: 0, blocks: new Set(), filtered: new Set(), needsIndex: false }
 }
 
-/** Adds what a get or a scan depends on in the tables that it overlaps. */
+/** Adds what a get or a scan depends on. The tables are ordered by level. */
 function addDependency(tables: readonly TableRead[], dependency: Dependency, isFound: boolean): void {
   const candidates = tables.map(({ verified }) => verified?.blocksOf(dependency))
   let count = 0
   for (const blocks of candidates) count += blocks?.length ?? Number.POSITIVE_INFINITY
-  const mayHaveMissed = !isFound || count > 1
-  const isGet = dependency.keyHash !== undefined
+  let left = count
   for (const [i, tableRead] of tables.entries()) {
     for (const block of candidates[i] ?? []) {
       tableRead.blocks.add(block)
-      if (!mayHaveMissed) continue
+      // The tables of level 0 are not in the order of their age.
+      const isOldest = --left === 0 && (count === 1 || tableRead.table.level !== 0)
+      if (isFound && isOldest) continue
       tableRead.needsIndex = true
-      if (isGet) tableRead.filtered.add(block)
+      if (dependency.keyHash !== undefined) tableRead.filtered.add(block)
     }
   }
 }

@@ -1,25 +1,23 @@
 /**
- * Reads pages that LevelDB has just read. They are usually in the page cache, so a synchronous read takes microseconds,
- * where a trip to the thread pool would halve the rate of gets. They need not be, though. Once several reads in a short
- * series have been slow, the caller must use the pool for a while.
+ * Reads pages that are expected in the page cache, mostly because LevelDB has just read them. A synchronous read then takes
+ * microseconds, where a trip to the thread pool would halve the rate of gets. Once the reads have blocked the event loop for
+ * longer than they may on average, the caller must use the pool for a while.
  */
 import { readSync } from 'node:fs'
 import type { Clock } from '../../../base/index.ts'
 
-/** A copy from the page cache is faster, and a read from most disks slower. */
-const SLOW_READ = { baseMs: 0.08, bytesPerMs: 1024 * 1024 }
-/** This many short, fast reads make up for a slow one, which may only have lost its core. */
-const FAST_READS_PER_SLOW = 32
-const SLOW_READS_MAX = 3
+/** The average time that a read may take. It allows for the occasional loss of the core, but not for a disk. */
+const ALLOWANCE = { baseMs: 0.04, bytesPerMs: 1024 * 1024 }
+export const OVERRUN_MS_MAX = 30
 /** After the time on the pool, one more slow read is enough to return there. */
 export const POOL_MS_MIN = 250
-/** A slower disk is tried less often, so that it blocks the loop for a hundredth of the time. */
-const POOL_MS_PER_BLOCKED_MS = 100
-const POOL_MS_MAX = 10_000
+/** A slower disk is tried less often, so that it blocks the loop for a twentieth of the time. */
+const POOL_MS_PER_BLOCKED_MS = 20
+const POOL_MS_MAX = 5_000
 
 export class SyncReads {
   readonly #clock: Pick<Clock, 'nowMs'>
-  #slowReads = 0
+  #overrunMs = 0
   #usesPoolUntilMs = Number.NEGATIVE_INFINITY
 
   constructor(clock: Pick<Clock, 'nowMs'>) {
@@ -40,12 +38,10 @@ export class SyncReads {
   }
 
   #record(bytes: number, startMs: number, endMs: number): void {
-    const limitMs = SLOW_READ.baseMs + bytes / SLOW_READ.bytesPerMs
     const blockedMs = endMs - startMs
-    if (blockedMs < limitMs)
-      this.#slowReads = Math.max(0, this.#slowReads - limitMs / SLOW_READ.baseMs / FAST_READS_PER_SLOW)
-    else if (this.#slowReads + 1 < SLOW_READS_MAX) this.#slowReads++
-    else
-      this.#usesPoolUntilMs = endMs + Math.min(POOL_MS_MAX, Math.max(POOL_MS_MIN, POOL_MS_PER_BLOCKED_MS * blockedMs))
+    const overrunMs = this.#overrunMs + blockedMs - ALLOWANCE.baseMs - bytes / ALLOWANCE.bytesPerMs
+    this.#overrunMs = Math.min(OVERRUN_MS_MAX, Math.max(0, overrunMs))
+    if (overrunMs <= OVERRUN_MS_MAX) return
+    this.#usesPoolUntilMs = endMs + Math.min(POOL_MS_MAX, Math.max(POOL_MS_MIN, POOL_MS_PER_BLOCKED_MS * blockedMs))
   }
 }

@@ -75,6 +75,18 @@ export class TableIndex {
     return compareKeys(key, this.#keys, this.#keyOffsets[block], this.#keyOffsets[block + 1]) > 0
   }
 
+  /**
+   * Whether the block certainly has a key at or above `key`. Its separator is its last key, or a prefix of that whose last
+   * byte has been incremented.
+   */
+  reaches(block: number, key: Uint8Array): boolean {
+    const from = this.#keyOffsets[block] as number
+    const prefixBytes = (this.#keyOffsets[block + 1] as number) - from - 1
+    if (prefixBytes < 0) return false
+    const order = compareKeys(key, this.#keys, from, from + prefixBytes, 0, Math.min(key.length, prefixBytes))
+    return order === 0 ? (key[prefixBytes] ?? -1) < (this.#keys[from + prefixBytes] as number) - 1 : order < 0
+  }
+
   /** The number of leading blocks whose keys are all below `key`. */
   blocksBelow(key: Uint8Array): number {
     let low = 0

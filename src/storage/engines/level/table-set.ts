@@ -131,6 +131,22 @@ export class TableSet {
     return found
   }
 
+  /**
+   * Like `overlapping`, and also the tables with the next key above the span in each level, or in each table of level 0. With
+   * `isReverse`, likewise below it.
+   */
+  around(span: Span, isReverse: boolean): LiveTable[] {
+    const found = this.inLevel(0).filter((table) => isReverse || !endsBefore(table, span.start))
+    for (let level = 1; level < LEVELS; level++) {
+      const tables = this.inLevel(level)
+      const first = isReverse
+        ? Math.max(0, partitionPoint(tables, span.start, startsBefore) - 1)
+        : partitionPoint(tables, span.start, endsBefore)
+      found.push(...tables.slice(first, partitionPoint(tables, span.end, endsBefore) + 1))
+    }
+    return found
+  }
+
   /** The engine must be closed. Returns after the last edits have been read. */
   async stop(): Promise<void> {
     this.#watcher?.close()

@@ -15,6 +15,7 @@ import type { Span } from './table-set.ts'
 export interface Dependency extends Span {
   /** Set for a get, which consults the filter. */
   readonly keyHash: number | undefined
+  readonly isReverse: boolean
 }
 
 export class VerifiedTable {
@@ -44,16 +45,31 @@ export class VerifiedTable {
     return this.index.memoryBytes + (this.mappedIndex?.length ?? 0) + (this.#filter?.content.length ?? 0)
   }
 
-  /** Returns the data blocks that may have keys of the read, in order. */
-  blocksOf({ start, end, keyHash }: Dependency): number[] {
+  /** Returns the data blocks on which the read depends, in order. */
+  blocksOf(dependency: Dependency): number[] {
+    const { start, end, keyHash } = dependency
+    if (keyHash === undefined) return this.#scannedBlocks(dependency)
     const { index } = this
     const filter = this.#filter?.content
     const blocks: number[] = []
     for (let block = index.blocksBelow(start); block < index.length; block++) {
-      if (keyHash === undefined || filter === undefined || mayContain(filter, index.offsetOf(block), keyHash))
-        blocks.push(block)
+      if (filter === undefined || mayContain(filter, index.offsetOf(block), keyHash)) blocks.push(block)
       if (!index.isBelow(block, end)) break
     }
+    return blocks
+  }
+
+  /**
+   * An iterator also reads the next key beyond its range, and a reverse one starts there. If that key is corrupt, it can end
+   * the scan at once, because the binding stops at a key outside either bound.
+   */
+  #scannedBlocks({ start, end, isReverse }: Dependency): number[] {
+    const { index } = this
+    const last = index.blocksBelow(end)
+    const to = Math.min(index.length, last + (last < index.length && index.reaches(last, end) ? 1 : 2))
+    const blocks: number[] = []
+    for (let block = Math.max(0, index.blocksBelow(start) - (isReverse ? 1 : 0)); block < to; block++)
+      blocks.push(block)
     return blocks
   }
 

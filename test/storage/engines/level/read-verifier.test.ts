@@ -9,7 +9,7 @@ import { crc32c } from '../../../../src/storage/engines/level/crc32c.ts'
 import { EarlyChecks } from '../../../../src/storage/engines/level/early-checks.ts'
 import { Manifest, nameOf } from '../../../../src/storage/engines/level/manifest.ts'
 import { ReadVerifier, TRUST_MS } from '../../../../src/storage/engines/level/read-verifier.ts'
-import { POOL_MS_MIN } from '../../../../src/storage/engines/level/sync-reads.ts'
+import { OVERRUN_MS_MAX, POOL_MS_MIN } from '../../../../src/storage/engines/level/sync-reads.ts'
 import { checkTable } from '../../../../src/storage/engines/level/table-check.ts'
 import { filterHash, mayContain } from '../../../../src/storage/engines/level/table-filter.ts'
 import type { TableIndex } from '../../../../src/storage/engines/level/table-index.ts'
@@ -58,6 +58,19 @@ test('an index locates the block of each key', async () => {
     assert.deepEqual(after, i === 0 ? undefined : index.entry(i - 1).upTo)
   }
   assert.equal(index.blocksBelow(Buffer.from('~')), BLOCKS)
+})
+
+test('an index claims that a block reaches a key only if it does', async () => {
+  for (const key of [keyOf, (i: number) => String.fromCharCode(65 + 3 * (i >> 4), 65 + 3 * (i % 16), 33)]) {
+    const { table, file } = await writeTable(key)
+    const indexes: TableIndex[] = []
+    await checkTable(file, table, { select: (found) => found.entries(indexes.push(found)) })
+    const [index = assert.fail('no index')] = indexes
+    for (let block = 0; block < BLOCKS; block++) {
+      assert.equal(index.reaches(block, Buffer.from(`${key(block)}\0`)), false, key(block))
+      assert.equal(index.reaches(block, Buffer.from('!')), true, key(block))
+    }
+  }
 })
 
 test('a check finds each corrupt block, and reports a failed read', async (t) => {
@@ -144,7 +157,7 @@ test('each get reads its block once, and the index and the filter only if they m
 test('checks use the thread pool while reads are slow, and try one synchronous read after each pause', async (t) => {
   const { disk, readsOf } = await countingVerifier(t)
   const keys = Array.from({ length: 10 }, (_, i) => keyOf(20 * i))
-  disk.readMs = 1
+  disk.readMs = 0.4 * OVERRUN_MS_MAX
   assert.deepEqual(await readsOf(keys), { sync: 3, pool: 7 })
   disk.nowMs += POOL_MS_MIN - 1
   assert.deepEqual(await readsOf(keys), { sync: 0, pool: 10 })
@@ -154,16 +167,23 @@ test('checks use the thread pool while reads are slow, and try one synchronous r
   assert.deepEqual(await readsOf(keys), { sync: 10, pool: 0 })
 })
 
-test('an occasional slow read, as after the loss of a core, keeps the checks synchronous', async (t) => {
-  const { disk, readsOf } = await countingVerifier(t)
-  const keys = Array.from({ length: 40 }, (_, i) => keyOf(i))
-  for (let round = 0; round < 10; round++) {
-    disk.readMs = 5
-    await readsOf([keyOf(7)])
-    disk.readMs = 0
-    assert.deepEqual(await readsOf(keys), { sync: 40, pool: 0 })
-  }
-})
+for (const [fastReads, cause, usesPool] of [
+  [200, 'the loss of a core', false],
+  [40, 'a disk', true],
+] as const) {
+  test(`a read of 5 ms after every ${fastReads} is taken for ${cause}`, async (t) => {
+    const { disk, readsOf } = await countingVerifier(t)
+    const keys = Array.from({ length: fastReads }, (_, i) => keyOf(i))
+    let pooled = 0
+    for (let round = 0; round < 10; round++) {
+      disk.readMs = 5
+      await readsOf([keyOf(7)])
+      disk.readMs = 0
+      for (let i = 0; i < fastReads; i += 20) pooled += (await readsOf(keys.slice(i, i + 20))).pool
+    }
+    assert.equal(pooled > 0, usesPool)
+  })
+}
 
 test('a get passes the check of a long range, which still finds a defect in its last block', async (t) => {
   const { directory, file } = await writeTable(keyOf, 16 * 1024)

@@ -25,7 +25,7 @@ test('only settled data is independent of the write-ahead log', async () => {
   }
 })
 
-test('an urgent settlement ends with the log of its memtable, and occupies one thread at most', async (t) => {
+test('an urgent settlement ends with the log of its memtable, and at most two occupy threads', async (t) => {
   const directory = temporaryDirectory()
   const engine = await LevelKvStore.open({ directory, cacheBytes: 1 << 20, writeBufferBytes: 1 << 20 })
   const batch = engine.batch()
@@ -52,17 +52,17 @@ test('an urgent settlement ends with the log of its memtable, and occupies one t
   const first = engine.settle('urgent').then(() => {
     isSettled = true
   })
-  const second = engine.settle('urgent')
+  const [second, third] = [engine.settle('urgent'), engine.settle('urgent')]
   await poll('the logs are listed repeatedly', 30_000, () => listings.callCount() > 10)
   const wasEarly = isSettled
   listings.restore()
-  await first
+  await Promise.all([first, second])
   const requested = requests.callCount()
   running.resolve()
-  await second
+  await third
   await engine.close()
   assert.deepEqual(
     { wasEarly, requested, hasLog: logs().includes(written) },
-    { wasEarly: false, requested: 1, hasLog: false },
+    { wasEarly: false, requested: 2, hasLog: false },
   )
 })
