@@ -102,8 +102,8 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
     id: 'partitions: resend a group whose outcome is unknown',
     area: 'partitions',
     file: 'src/recipes/collection/group-commit.ts',
-    before: "error.outcome === 'none' && ",
-    after: '',
+    before: ' || !hadNoEffect(error)) throw',
+    after: ') throw',
     breaks: 'a create that may have been applied does not report an existing record',
   },
   {
@@ -113,5 +113,21 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
     before: 'signal && this.#signalIds.get(signal)',
     after: '0',
     breaks: 'a signal aborts only its own call',
+  },
+  {
+    id: 'partitions: group conditions on different revisions',
+    area: 'partitions',
+    file: 'src/recipes/collection/group-commit.ts',
+    before: '(this.#expected.get(key) ?? revision) === revision',
+    after: 'this.#expected.get(key) !== WRITTEN',
+    breaks: 'a group has all conditions of its members',
+  },
+  {
+    id: 'partitions: repeat a group without its idempotency key',
+    area: 'partitions',
+    file: 'src/recipes/collection/group-commit.ts',
+    before: '...options(), idempotencyKey',
+    after: '...options()',
+    breaks: 'a slow group reports its success',
   },
 ]

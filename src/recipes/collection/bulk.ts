@@ -9,16 +9,18 @@ import { invalidArgument, type RequestOptions, throwIfAborted } from '../../clie
 import { FlotillaError } from '../../protocol/error-api/index.ts'
 import { type Batch, isTooLarge, reporter, retrying, walk } from './batches.ts'
 import type { Catalog, Stored } from './definition.ts'
-import { type Copy, groupCommitOf, Master } from './partitions.ts'
+import { type Copy, groupCommitOf, LANES, Master } from './partitions.ts'
 import { own } from './record-json.ts'
 import type { MaintenanceOptions, NewRecords, RecordTtl } from './types.ts'
-import { tryPredicted, type Write, type Written, writeAlone } from './writes.ts'
+import { isBlind, tryPredicted, type Write, type Written, writeAlone } from './writes.ts'
 
 const RUN_RECORDS_MAX = LIMITS.batchOpsMax - 1
 /** Enough for many partitions to fill their transactions. */
 const PARTITIONED_RECORDS_MAX = 10_000
 /** The partitions that are written at a time. They fill a transaction in each of a few shards. */
 const PARTITIONS_MAX = 256
+/** If the stored records may take more, only `LANES` partitions at a time read theirs. */
+const STORED_BYTES_MAX = 32 * 1024 * 1024
 /** Ends a run early, so that large records need bounded memory. */
 const RUN_CHARS_MAX = LIMITS.batchBytesMax
 const SHOWN_CHARS_MAX = 100
@@ -42,29 +44,42 @@ export class BulkWriter {
     this.#countsExactly = countsExactly
   }
 
-  /** `guesses` predicts the stored versions of the first records, and saves reading them. */
-  async write(writes: readonly Write[], guesses: readonly (Stored | undefined)[]): Promise<void> {
+  /**
+   * `guesses` predicts the stored versions of the first records, and saves reading them. If `mayRead` forbids a read that is
+   * needed, the call returns early; see `done`.
+   */
+  async write(writes: readonly Write[], guesses: readonly (Stored | undefined)[], mayRead = () => true): Promise<void> {
     const catalog = this.#catalog
     // An idempotency key belongs to one run.
     const groups = this.#countsExactly ? undefined : groupCommitOf(catalog)
     let olds = guesses
     let size = this.#sizeMax
     let hasConflicted = false
+    const read = async (run: readonly Write[], request: () => RequestOptions): Promise<(Stored | undefined)[]> => {
+      const ids = run.map(({ id }) => id)
+      const shared = groups !== undefined && mayRead() ? await groups.read(catalog, ids, request) : []
+      return shared.length === 0 && mayRead() ? await catalog.readRecords(ids, request()) : shared
+    }
     const attempt = async (run: readonly Write[], request: () => RequestOptions): Promise<Written[] | undefined> => {
       const first = present(run[0], 'a write')
       if (run.length > 1 || ((this.#countsExactly || groups !== undefined) && !hasConflicted)) {
         const version = await catalog.forWrites(request)
-        if (olds.length < Math.min(2, run.length)) {
-          const ids = run.map(({ id }) => id)
-          olds = await (groups?.read(catalog, ids, request) ?? catalog.readRecords(ids, request()))
-        }
+        if (olds.length < Math.min(2, run.length))
+          olds = isBlind(first, version) ? run.map(() => undefined) : await read(run, request)
+        if (olds.length === 0) return []
         const mode = this.#countsExactly ? { idempotencyKey: catalog.randomName() + catalog.randomName() } : { groups }
-        const results = await tryPredicted(catalog, version, run.slice(0, olds.length), olds, request, mode)
+        const results = await tryPredicted(catalog, version, run.slice(0, olds.length), olds, request, mode).catch(
+          (error: unknown) => {
+            // An ordinary write can leave its old entries, and so need fewer shards.
+            if (run.length === 1 && isTooLarge(error)) return []
+            throw error
+          },
+        )
         hasConflicted = results === undefined
         if (results === undefined) catalog.forget(version)
         if (results?.length !== 0) return results
       }
-      return [await writeAlone(catalog, first, request())]
+      return mayRead() ? [await writeAlone(catalog, first, request())] : []
     }
     this.hasReplaced = false
     for (this.done = 0; this.done < writes.length;) {
@@ -76,6 +91,7 @@ export class BulkWriter {
         this.#sizeMax = Math.ceil(run.length / 2)
         return undefined
       })
+      if (results?.length === 0) return
       size = Math.min(
         this.#sizeMax,
         results !== undefined ? 2 * results.length : isGuess ? size : Math.ceil(run.length / 2),
@@ -139,6 +155,12 @@ export async function writeMany<Input>(
   return { done, written: writer.written }
 }
 
+/** The writes of a partition that are left, by their positions in the call. */
+interface Part {
+  readonly copy: Copy
+  readonly positions: number[]
+}
+
 /** As `BulkWriter`, for the records of any partitions. After an error, it still writes all records before the one it names. */
 class PartitionWriter {
   written = 0
@@ -156,7 +178,7 @@ class PartitionWriter {
   }
 
   async write(writes: readonly Write[], guesses: readonly undefined[]): Promise<void> {
-    const parts = new Map<string, { readonly copy: Copy; readonly positions: number[] }>()
+    const parts = new Map<string, Part>()
     let failure: { readonly position: number; readonly error: unknown } | undefined
     for (const [position, write] of writes.entries())
       try {
@@ -169,28 +191,37 @@ class PartitionWriter {
         break
       }
     let hasReplaced = false
-    const writePart = async (copy: Copy, positions: readonly number[]): Promise<void> => {
+    const writePart = async ({ copy, positions }: Part, guessed: typeof guesses, mayRead?: () => boolean) => {
       const wanted = positions.filter((position) => position < (failure?.position ?? writes.length))
       const writer = new BulkWriter(copy, this.#options)
       const run = wanted.map((position) => present(writes[position], 'a write'))
       try {
-        await writer.write(run, guesses.slice(0, run.length))
+        await writer.write(run, guessed.slice(0, run.length), mayRead)
       } catch (error) {
         const position = present(wanted[writer.done], 'a position')
         if (position < (failure?.position ?? writes.length)) failure = { position, error }
       }
+      positions.splice(0, writer.done)
       this.written += writer.written
       hasReplaced ||= writer.hasReplaced
     }
-    // Unlike `inLanes`, this starts its lanes together, so that their requests form one group.
-    const left = parts.values()
-    const lane = async (): Promise<void> => {
-      for (const { copy, positions } of left) await writePart(copy, positions)
-    }
-    await Promise.all(Array.from({ length: Math.min(PARTITIONS_MAX, parts.size) }, lane))
-    this.#master.groupCommit.observe(hasReplaced, writes.length)
+    const { groupCommit } = this.#master
+    const areSmall = (): boolean =>
+      parts.size <= LANES || writes.length * (groupCommit.recordBytesMax ?? LIMITS.valueBytesMax) <= STORED_BYTES_MAX
+    await together(PARTITIONS_MAX, parts.values(), (part) => writePart(part, guesses, areSmall))
+    const left = [...parts.values()].filter(({ positions }) => positions.length > 0)
+    await together(LANES, left.values(), (part) => writePart(part, []))
+    groupCommit.observe(hasReplaced, writes.length)
     if (failure !== undefined) throw failure.error
   }
+}
+
+/** Unlike `inLanes`, this starts its lanes together, so that their requests form one group. */
+async function together(lanes: number, left: IteratorObject<Part>, work: (part: Part) => Promise<void>): Promise<void> {
+  const lane = async (): Promise<void> => {
+    for (const part of left) await work(part)
+  }
+  await Promise.all(Array.from({ length: lanes }, lane))
 }
 
 export async function migrate(

@@ -5,7 +5,10 @@
  * 1. A request joins the open group of its lane, which holds those with the same shard and options.
  * 2. The group is sent at once, unless the lane has several in flight. It then waits until one of them ends, it is full, or
  *    a short time has passed.
- * 3. If the group is rejected for a reason that may concern only one member, each member is sent on its own.
+ * 3. The group has half of its members' time, because a lock in one partition can hold it up. If it conflicts, or fails
+ *    without any effect, each member is sent on its own in the rest. A commit that is merely slow, or whose reply is lost,
+ *    is repeated with its idempotency key instead.
+ * 4. After such a failure, a partition joins no group until one of its own requests has succeeded.
  *
  * Invariants:
  *
@@ -20,6 +23,7 @@
 import { bytesToLatin1, Cancellation, LIMITS, present, sleep } from '../../base/index.ts'
 import { type BatchOperation, type RequestOptions, type TxnCondition, toKey } from '../../client/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
+import { isTooLarge } from './batches.ts'
 import type { Catalog, Stored, Version } from './definition.ts'
 import { type Amount, Increments } from './groups.ts'
 
@@ -30,7 +34,7 @@ const WAIT_MS_MAX = 100
 const GROUP_BYTES_MAX = 512 * 1024
 /** The number of creates that are checked by a read after one has met a record. */
 const CHECKED_CREATES = 1_000
-/** Fewer concurrent creates form small groups, and would only be delayed by a read. */
+/** Fewer concurrent creates in a lane form small groups, and would only be delayed by a read. */
 const BUSY_CREATES_MIN = 8
 /** In place of a revision, marks a key that a member writes. */
 const WRITTEN = -1
@@ -61,7 +65,7 @@ interface Group<Item extends Member, Result> {
   /** Returns false, without any effect, if the item does not fit. The first always does. */
   add(item: Item): boolean
   /** Returns the result of each item, or undefined if they must be sent separately. */
-  send(options: RequestOptions): Promise<Result[] | undefined>
+  send(request: () => RequestOptions): Promise<Result[] | undefined>
 }
 
 /** Returns false on a conflict. */
@@ -81,25 +85,59 @@ function toIncrement([key, delta]: Amount): BatchOperation {
   return { op: 'increment', key, delta }
 }
 
+/** A single create in progress. */
+export interface Create {
+  readonly groups: GroupCommit
+  /** Whether it should check its id, because it may be a repeat and would probably have company. */
+  readsFirst(): boolean
+  end(): void
+}
+
 /** What the partitions of one collection share. */
 export class GroupCommit {
-  /** The number of single creates in progress, which their callers maintain. */
-  creates = 0
-  readonly #commits = new Lanes(() => new CommitGroup(), commitAlone)
+  readonly #names = new LaneNames()
+  readonly #commits = new Lanes(this.#names, () => new CommitGroup(), commitAlone)
   readonly #reads = new Lanes(
+    this.#names,
     () => new ReadGroup(),
     ({ catalog, keys, request }: Read) => catalog.scope.getEntries(keys, request()),
   )
+  /** The number of single creates in progress, by lane. */
+  readonly #creates = new Map<string, number>()
   #checksLeft = 0
+  #recordBytesMax: number | undefined
+
+  /** The number of entries that are kept for calls in progress. */
+  get size(): number {
+    return this.#creates.size + this.#commits.size + this.#reads.size
+  }
+
+  /** The size of the largest stored record that a write has read, if any. */
+  get recordBytesMax(): number | undefined {
+    return this.#recordBytesMax
+  }
 
   /** One create of an existing record fails its whole group, which costs more than reading all of their records first. */
   get expectsRepeats(): boolean {
     return this.#checksLeft > 0
   }
 
-  /** Whether a create would probably have company. */
-  get isBusy(): boolean {
-    return this.creates >= BUSY_CREATES_MIN
+  /** Counts a single create in its lane, until `end` is called. */
+  beginCreate(catalog: Catalog, options: RequestOptions): Create {
+    const lane = this.#names.of(catalog, options)
+    const creates = this.#creates
+    const add = (delta: number): void => {
+      if (lane === undefined) return
+      creates.set(lane, (creates.get(lane) ?? 0) + delta)
+      if (creates.get(lane) === 0) creates.delete(lane)
+    }
+    add(1)
+    const isBusy = (): boolean => lane !== undefined && (creates.get(lane) ?? 0) >= BUSY_CREATES_MIN
+    return { groups: this, readsFirst: () => this.expectsRepeats && isBusy(), end: () => add(-1) }
+  }
+
+  measure(record: Stored | undefined): void {
+    if (record !== undefined) this.#recordBytesMax = Math.max(this.#recordBytesMax ?? 0, record.value.length)
   }
 
   /** Records whether any of `count` writes has met a record. */
@@ -111,10 +149,14 @@ export class GroupCommit {
     return this.#commits.run(commit)
   }
 
-  /** As `Catalog.readRecords`. */
+  /** As `Catalog.readRecords`, but returns an empty array if the records of its group are too large for one response. */
   async read(catalog: Catalog, ids: readonly string[], request: () => RequestOptions): Promise<(Stored | undefined)[]> {
     const keys = catalog.absoluteKeys(ids)
-    return await this.#reads.run({ catalog, keys, request, bytes: keys.reduce((sum, key) => sum + key.length, 0) })
+    const bytes = keys.reduce((sum, key) => sum + key.length, 0)
+    const records = await this.#reads.run({ catalog, keys, request, bytes })
+    if (records.length < ids.length) this.#recordBytesMax = LIMITS.valueBytesMax
+    for (const record of records) this.measure(record)
+    return records
   }
 }
 
@@ -147,15 +189,23 @@ class CommitGroup implements Group<Commit, boolean> {
     return true
   }
 
-  async send(options: RequestOptions): Promise<boolean[] | undefined> {
+  async send(request: () => RequestOptions): Promise<boolean[] | undefined> {
     if (!this.#commits.every(({ catalog, version }) => catalog.isInClusterOf(version))) return undefined
-    const hasCommitted = await commitAlone({
-      ...present(this.#commits[0], 'a member'),
+    const first = present(this.#commits[0], 'a member')
+    const idempotencyKey = first.catalog.randomName() + first.catalog.randomName()
+    const commit = {
+      ...first,
       // `Catalog.commit` adds the condition on the definition of the first member.
       conditions: this.#conditions.slice(1),
       increments: this.#increments.list(),
       operations: this.#operations,
-      request: () => options,
+    }
+    const attempt = async (options: () => RequestOptions): Promise<boolean> =>
+      await commitAlone({ ...commit, request: () => ({ ...options(), idempotencyKey }) })
+    const hasCommitted = await attempt(() => halved(request())).catch(async (error: unknown) => {
+      // Only a success is conclusive, because the first attempt can still be applied after a rejection.
+      if (!hadNoEffect(error) && (await attempt(request).catch(() => false))) return true
+      throw error
     })
     return hasCommitted ? this.#commits.map(() => true) : undefined
   }
@@ -172,10 +222,22 @@ class ReadGroup implements Group<Read, (Stored | undefined)[]> {
     return true
   }
 
-  async send(options: RequestOptions): Promise<(Stored | undefined)[][]> {
-    const records = await present(this.#reads[0], 'a member').catalog.scope.getEntries(this.#keys, options)
+  async send(request: () => RequestOptions): Promise<(Stored | undefined)[][]> {
+    const { scope } = present(this.#reads[0], 'a member').catalog
+    const records = await scope.getEntries(this.#keys, halved(request())).catch((error: unknown) => {
+      if (isTooLarge(error)) return []
+      throw error
+    })
     return this.#reads.map(({ keys }) => records.splice(0, keys.length))
   }
+}
+
+function halved({ timeout = LIMITS.requestTimeoutMsDefault, ...options }: RequestOptions): RequestOptions {
+  return { ...options, timeout: Math.ceil(timeout / 2) }
+}
+
+function hadNoEffect(error: unknown): boolean {
+  return error instanceof FlotillaError && error.outcome === 'none'
 }
 
 /** A group that has not been sent. */
@@ -184,7 +246,7 @@ class Pending<Item extends Member, Result> {
   /** Aborts when the group need not wait any longer. */
   readonly released = new Cancellation()
   readonly results = Promise.withResolvers<Result[] | undefined>()
-  size = 0
+  readonly items: Item[] = []
   bytes = 0
   /** The earliest of its members. */
   deadlineMs = Number.POSITIVE_INFINITY
@@ -194,8 +256,8 @@ class Pending<Item extends Member, Result> {
   }
 
   add(item: Item, deadlineMs: number): boolean {
-    if ((this.size > 0 && this.bytes + item.bytes > GROUP_BYTES_MAX) || !this.group.add(item)) return false
-    this.size++
+    if ((this.items.length > 0 && this.bytes + item.bytes > GROUP_BYTES_MAX) || !this.group.add(item)) return false
+    this.items.push(item)
     this.bytes += item.bytes
     this.deadlineMs = Math.min(this.deadlineMs, deadlineMs)
     return true
@@ -209,27 +271,47 @@ interface Lane<Item extends Member, Result> {
   groups: number
 }
 
-class Lanes<Item extends Member, Result> {
-  readonly #newGroup: () => Group<Item, Result>
-  readonly #sendAlone: (item: Item) => Promise<Result>
-  readonly #lanes = new Map<string, Lane<Item, Result>>()
+class LaneNames {
   readonly #signalIds = new WeakMap<object, number>()
   #signals = 0
 
-  constructor(newGroup: () => Group<Item, Result>, sendAlone: (item: Item) => Promise<Result>) {
-    this.#newGroup = newGroup
-    this.#sendAlone = sendAlone
-  }
-
-  async run(item: Item): Promise<Result> {
-    const { scope, layout } = item.catalog
+  /** Undefined if the request can join no group. The timeouts in a lane differ by less than a fifth, as a group has the shortest. */
+  of({ scope, layout }: Catalog, { signal, traceparent = '', timeout = 1 }: RequestOptions): string | undefined {
     const path = bytesToLatin1(scope.namespace) + toKey(layout.path)
     const shard = scope.cachedShard(`${path}/`)
     // A partition in several shards commits in two phases.
-    if (shard === undefined || (shard.end !== undefined && shard.end < `${path}0`)) return await this.#sendAlone(item)
+    if (shard === undefined || (shard.end !== undefined && shard.end < `${path}0`)) return undefined
+    if (signal instanceof Object && !this.#signalIds.has(signal)) this.#signalIds.set(signal, this.#signals++)
+    return `${signal && this.#signalIds.get(signal)}\n${Math.round(4 * Math.log2(timeout))}\n${traceparent}\n${shard.start}`
+  }
+}
+
+class Lanes<Item extends Member, Result> {
+  readonly #names: LaneNames
+  readonly #newGroup: () => Group<Item, Result>
+  readonly #sendOne: (item: Item) => Promise<Result>
+  readonly #lanes = new Map<string, Lane<Item, Result>>()
+  /** The partitions that may have caused the failure of a group, and would delay the next. */
+  readonly #suspects = new WeakSet<Catalog>()
+
+  constructor(names: LaneNames, newGroup: () => Group<Item, Result>, sendOne: (item: Item) => Promise<Result>) {
+    this.#names = names
+    this.#newGroup = newGroup
+    this.#sendOne = sendOne
+  }
+
+  get size(): number {
+    return this.#lanes.size
+  }
+
+  async run(item: Item): Promise<Result> {
+    const { catalog } = item
     const options = item.request()
-    const lane = this.#laneOf(shard.start, options)
-    const deadlineMs = scope.world.clock.nowMs() + (options.timeout ?? LIMITS.requestTimeoutMsDefault)
+    const name = this.#suspects.has(catalog) ? undefined : this.#names.of(catalog, options)
+    if (name === undefined) return await this.#sendAlone(item)
+    const lane = this.#lanes.get(name) ?? { name, open: undefined, groups: 0 }
+    this.#lanes.set(name, lane)
+    const deadlineMs = catalog.scope.world.clock.nowMs() + (options.timeout ?? LIMITS.requestTimeoutMsDefault)
     let pending = lane.open
     if (pending === undefined || !pending.add(item, deadlineMs)) {
       pending?.released.abort()
@@ -237,18 +319,15 @@ class Lanes<Item extends Member, Result> {
       pending.add(item, deadlineMs)
       pending.results.resolve(this.#send(lane, pending, item, options))
     }
-    const position = pending.size - 1
+    const position = pending.items.length - 1
     const results = await pending.results.promise
     return results === undefined ? await this.#sendAlone(item) : present(results[position], 'a result')
   }
 
-  /** The timeouts in a lane differ by less than a fifth, because a group has the shortest. */
-  #laneOf(shard: string, { signal, traceparent = '', timeout = 1 }: RequestOptions): Lane<Item, Result> {
-    if (signal !== undefined && !this.#signalIds.has(signal)) this.#signalIds.set(signal, this.#signals++)
-    const name = `${signal && this.#signalIds.get(signal)}\n${Math.round(4 * Math.log2(timeout))}\n${traceparent}\n${shard}`
-    const lane = this.#lanes.get(name) ?? { name, open: undefined, groups: 0 }
-    this.#lanes.set(name, lane)
-    return lane
+  async #sendAlone(item: Item): Promise<Result> {
+    const result = await this.#sendOne(item)
+    this.#suspects.delete(item.catalog)
+    return result
   }
 
   async #send(
@@ -262,12 +341,13 @@ class Lanes<Item extends Member, Result> {
     // Even without a wait, the requests that were started together can join.
     await (++lane.groups > IN_FLIGHT_MAX ? sleep(awaited, waitMs, options.signal, pending.released) : undefined)
     if (lane.open === pending) lane.open = undefined
+    const { items } = pending
     try {
-      if (pending.size === 1) return [await this.#sendAlone(first)]
-      return await pending.group.send({ ...options, timeout: Math.max(1, pending.deadlineMs - clock.nowMs()) })
+      if (items.length === 1) return [await this.#sendAlone(first)]
+      return await pending.group.send(() => ({ ...options, timeout: Math.max(1, pending.deadlineMs - clock.nowMs()) }))
     } catch (error) {
-      const mayConcernOne = error instanceof FlotillaError && error.outcome === 'none' && !error.retryable
-      if (pending.size === 1 || !mayConcernOne) throw error
+      if (items.length === 1 || !hadNoEffect(error)) throw error
+      for (const { catalog } of items) this.#suspects.add(catalog)
       return undefined
     } finally {
       if (--lane.groups <= IN_FLIGHT_MAX) lane.open?.released.abort()

@@ -34,7 +34,7 @@ import type { MaintenanceOptions } from './types.ts'
 /** A write to a partition that is not among these reads its copy again. Each takes a few kilobytes. */
 const CACHED_MAX = 5_000
 /** The partitions that one call works on at a time. */
-const LANES = 16
+export const LANES = 16
 const LIST_KEYS_MIN = 16
 
 /** The version of the master that a pass applies. Any of its lanes replaces one that is outdated. */

@@ -28,7 +28,7 @@ import {
 import { FlotillaError } from '../../protocol/error-api/index.ts'
 import { isTooLarge } from './batches.ts'
 import { type Catalog, definitionText, type Stored, type Version, withoutIndexes } from './definition.ts'
-import { commitAlone, type GroupCommit, type RevisionCondition } from './group-commit.ts'
+import { type Create, commitAlone, type GroupCommit, type RevisionCondition } from './group-commit.ts'
 import { type Amount, amountsOf, hasPassed, hasTtl, Increments, sumsOf } from './groups.ts'
 import { type Entries, entryTtl, type Index, type Layout } from './layout.ts'
 import { toPartitionName } from './partition-names.ts'
@@ -115,16 +115,15 @@ export function toTxSource({ scope: { namespace } }: Catalog, hooks: CommitHooks
 export async function writeAlone(catalog: Catalog, write: Write, options: TransactOptions): Promise<Written> {
   const request = catalog.deadline(options, LIMITS.requestTimeoutMsDefault)
   // Other writes can contend for their records, and would fail the rest of their group.
-  const groups = write.kind === 'create' ? groupCommitOf(catalog) : undefined
-  if (groups !== undefined) groups.creates++
+  const create = write.kind === 'create' ? groupCommitOf(catalog)?.beginCreate(catalog, options) : undefined
   try {
-    return await writeOnce(catalog, write, request, options, groups)
+    return await writeOnce(catalog, write, request, options, create)
   } catch (error) {
     if (!isTooLarge(error) || !catalog.latest.indexes.some(({ multiEntry }) => multiEntry)) throw error
     // The old and the new entries lie in too many shards, but the new ones alone cannot.
-    return await writeOnce(catalog, { ...write, leavesEntries: true }, request, options, groups)
+    return await writeOnce(catalog, { ...write, leavesEntries: true }, request, options, create)
   } finally {
-    if (groups !== undefined) groups.creates--
+    create?.end()
   }
 }
 
@@ -133,8 +132,9 @@ async function writeOnce(
   write: Write,
   request: () => RequestOptions,
   { ifHolding }: TransactOptions,
-  groups: GroupCommit | undefined,
+  create: Create | undefined,
 ): Promise<Written> {
+  const groups = create?.groups
   if (ifHolding === undefined) {
     const read = (): Promise<Stored | undefined> => catalog.client.getEntry(catalog.layout.record(write.id), request())
     // A call that changes nothing must not store the definition.
@@ -145,12 +145,13 @@ async function writeOnce(
     const version = await catalog.forWrites(request)
     if (!isReadFirst && write.kind === 'put' && !isBlind(write, version)) old = await read()
     const isCreate = write.kind === 'create'
-    if (!isReadFirst && groups?.expectsRepeats && groups.isBusy) [old] = await groups.read(catalog, [write.id], request)
+    if (!isReadFirst && create?.readsFirst()) [old] = await create.groups.read(catalog, [write.id], request)
     const isTaken = isCreate && old !== undefined
     const results = isTaken ? undefined : await tryPredicted(catalog, version, [write], [old], request, { groups })
     // A repeated create is the most common conflict, and one read explains it.
     if (isCreate && !isReadFirst && !isTaken && results === undefined) old = await read()
     groups?.observe(old !== undefined)
+    groups?.measure(old)
     if (isCreate && old !== undefined) {
       if (write.skips?.(old.value)) return UNCHANGED
       throw recordExists(catalog.layout, write.id)
@@ -175,7 +176,8 @@ function needsRecord({ kind }: Write): boolean {
   return kind !== 'create' && kind !== 'put'
 }
 
-function isBlind({ kind, ifRevision }: Write, { definition }: Version): boolean {
+/** Whether the write does not depend on the stored record. */
+export function isBlind({ kind, ifRevision }: Write, { definition }: Version): boolean {
   return kind === 'put' && ifRevision === undefined && definition.indexes.length === 0
 }
 

@@ -77,13 +77,14 @@ export class LeaderHints {
       call.wantsHint = range === undefined || range.refreshAtMs <= nowMs
       if (range === undefined) continue
       if (call.wantsHint) range.refreshAtMs = nowMs + FRESH_MS
+      if (this.#gateways.size === 1) continue
       const group = byLeader.get(range.leader)
       if (group === undefined) byLeader.set(range.leader, [call])
       else group.push(call)
     }
     const byEndpoint = new Map<string, PendingCall[]>()
     for (const [leader, group] of byLeader) {
-      if (this.#gateways.size === 1 || group.length < Math.min(calls.length, LOADED_CALLS)) continue
+      if (group.length < Math.min(calls.length, LOADED_CALLS)) continue
       const endpoint = this.#endpointOf(leader, nowMs)
       if (endpoint !== undefined) byEndpoint.set(endpoint, group)
     }
