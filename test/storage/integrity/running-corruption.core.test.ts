@@ -375,7 +375,7 @@ test('a tombstone that corruption has moved beyond its table deletes no key unno
 const LARGE = 'v'.repeat(40_000)
 /** A key beside the range from `m` to `n`, and the keys of its table. A key that ends with `!` fills its block. */
 const NEIGHBOURS = [
-  ['in the next block', 'x-marked', ['a!', 'x-marked'], [false, true]],
+  ['in the next block', 'x-marked', ['m1', 'm2!', 'x-marked'], [false, true]],
   ['in the next table', 'x-marked', ['x-marked', 'y'], [false, true]],
   ['in the previous block', '9-marked!', ['9-marked!', 'x'], [true]],
   ['in the previous table', '9-marked', ['9-marked'], [true]],
@@ -388,7 +388,7 @@ for (const [place, key, keys, directions] of NEIGHBOURS) {
     const engine = await LevelKvStore.open(options, new ReadVerifier(directory, testClock))
     t.after(() => engine.close())
     // The first table spans the others, which therefore enter higher levels.
-    for (const table of [['0!', 'm1', 'm2', 'z'], keys]) {
+    for (const table of [['0!', 'm1', 'm2!', 'z'], keys]) {
       const batch = engine.batch()
       for (const each of table) batch.put(each, bytes(each.endsWith('!') ? LARGE : 'v'))
       await batch.write()
