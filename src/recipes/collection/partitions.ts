@@ -35,7 +35,8 @@ import type { MaintenanceOptions } from './types.ts'
 const CACHED_MAX = 5_000
 /** The partitions that one call works on at a time. */
 export const LANES = 16
-const LIST_KEYS_MIN = 16
+/** Reading these keys costs about as much as a request, so smaller partitions are listed in pages. */
+const LIST_KEYS_MIN = 64
 
 /** The version of the master that a pass applies. Any of its lanes replaces one that is outdated. */
 export interface Pass {

@@ -219,10 +219,12 @@ export async function tryPredicted(
     let prediction: Prediction | undefined
     try {
       const old = olds[i]
-      const isIdle = old === undefined ? needsRecord(write) : write.skips?.(old.value)
+      const isRepeat =
+        write.kind === 'create' && write.skips !== undefined && touched.has(catalog.layout.record(write.id))
+      const isIdle = isRepeat || (old === undefined ? needsRecord(write) : write.skips?.(old.value))
       const next = isIdle ? undefined : write.next(old?.value, catalog.bindingOf(version.definition))
       prediction = isIdle
-        ? idle(write, old)
+        ? idle(write, isRepeat || old !== undefined)
         : predict(catalog, version, write, old, isPromise(next) ? await next : next)
     } catch (error) {
       if (writes.length === 1) throw error
@@ -296,8 +298,8 @@ function addDifferences(
       for (const amount of amounts) increments.add(amount)
 }
 
-function idle(write: Write, old: Stored | undefined): Prediction {
-  const written = old === undefined ? NOTHING : UNCHANGED
+function idle(write: Write, exists: boolean): Prediction {
+  const written = exists ? UNCHANGED : NOTHING
   return { write, written, conditions: [], operations: [], differences: [], unread: [], keys: [], kept: [], bytes: 0 }
 }
 
@@ -311,7 +313,7 @@ function predict(
 ): Prediction | undefined {
   const { id, kind } = write
   const key = catalog.layout.record(id)
-  if (text === undefined && kind !== 'del') return idle(write, old)
+  if (text === undefined && kind !== 'del') return idle(write, old !== undefined)
   const ttl = write.keepsTtl ? old?.expiresIn : write.ttl
   const isExpiring = ttl !== undefined || old?.expiresIn !== undefined
   let changes: EntryChanges

@@ -397,3 +397,34 @@ test('concurrent senders with repeats leave exact totals, also across a split', 
     assert.equal(created, sent.size)
     await assertExact(events, sent.values())
   }))
+
+collectionTest(
+  'ids that repeat within a batch take no further request, and keep their first value',
+  async ({ spawn }) => {
+    const process = spawn()
+    const events = partitionedOf(process.db)
+    await events.createMany(batch('a'))
+    const twice = batch('b').flatMap(([id, value]) => [
+      [id, value] as const,
+      [id, usage(2, 1_000, value.tenant)] as const,
+    ])
+    const requests = await process.roundTrips(async () =>
+      assert.deepEqual(await events.createMany(twice), { created: 12, existing: 12 }),
+    )
+    assert.equal(requests, 1)
+    await assertExact(
+      events,
+      [...batch('a'), ...batch('b')].map(([, value]) => value),
+    )
+  },
+)
+
+collectionTest('small partitions are listed in pages', async ({ spawn }) => {
+  const process = spawn()
+  const events = partitionedOf(process.db)
+  await events.createMany(numbered(200).map((id, i) => [id, usage(1, 1, `tenant ${i % 20}`)] as const))
+  const requests = await process.roundTrips(async () =>
+    assert.equal((await Array.fromAsync(events.partitions())).length, 20),
+  )
+  assert.ok(requests <= 4, `${requests} requests`)
+})

@@ -279,7 +279,7 @@ collectionTest('the requests of a partition are those of a plain collection', as
   ]
   const trips = []
   for (const call of calls) trips.push(await process.roundTrips(call))
-  assert.deepEqual(trips, [1, 1, 1, 1, 3, 5, 5])
+  assert.deepEqual(trips, [1, 1, 1, 1, 3, 5, 4])
 })
 
 test('a partition is written and read while the shard of the master is unavailable', () =>
