@@ -224,7 +224,7 @@ export async function tryPredicted(
       const isIdle = isRepeat || (old === undefined ? needsRecord(write) : write.skips?.(old.value))
       const next = isIdle ? undefined : write.next(old?.value, catalog.bindingOf(version.definition))
       prediction = isIdle
-        ? idle(write, isRepeat || old !== undefined)
+        ? idle(write, old)
         : predict(catalog, version, write, old, isPromise(next) ? await next : next)
     } catch (error) {
       if (writes.length === 1) throw error
@@ -298,8 +298,8 @@ function addDifferences(
       for (const amount of amounts) increments.add(amount)
 }
 
-function idle(write: Write, exists: boolean): Prediction {
-  const written = exists ? UNCHANGED : NOTHING
+function idle(write: Write, old: Stored | undefined): Prediction {
+  const written = old === undefined ? NOTHING : UNCHANGED
   return { write, written, conditions: [], operations: [], differences: [], unread: [], keys: [], kept: [], bytes: 0 }
 }
 
@@ -313,7 +313,7 @@ function predict(
 ): Prediction | undefined {
   const { id, kind } = write
   const key = catalog.layout.record(id)
-  if (text === undefined && kind !== 'del') return idle(write, old !== undefined)
+  if (text === undefined && kind !== 'del') return idle(write, old)
   const ttl = write.keepsTtl ? old?.expiresIn : write.ttl
   const isExpiring = ttl !== undefined || old?.expiresIn !== undefined
   let changes: EntryChanges

@@ -412,9 +412,10 @@ collectionTest(
       assert.deepEqual(await events.createMany(twice), { created: 12, existing: 12 }),
     )
     assert.equal(requests, 1)
+    assert.equal(await process.roundTrips(() => events.createMany(batch('c'))), 1)
     await assertExact(
       events,
-      [...batch('a'), ...batch('b')].map(([, value]) => value),
+      [...batch('a'), ...batch('b'), ...batch('c')].map(([, value]) => value),
     )
   },
 )

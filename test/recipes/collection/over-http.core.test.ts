@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict'
 import { hash } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
+import { fetchWire } from '../../../src/client/http/transport/index.ts'
+import { openHttpClient } from '../../../src/client/index.ts'
 import { connect } from '../../../src/client/web/index.ts'
 import { Collection } from '../../../src/recipes/index.ts'
 import { startStore } from '../../support/cluster/running-store.ts'
@@ -115,18 +117,23 @@ test('a long value is found through a proxy that limits URLs', async (t) => {
   assert.equal((await proxied.users.find('email', { email }))?.id, 'long')
 })
 
-test('with one endpoint, the partitions of a batch share a transaction', async (t) => {
-  const { db, mock } = await start(t)
-  const events = new Collection(db.namespace('ü/'), 'events', { partitionBy: 'tenant' })
-  const batch = (id: string) => ['a', 'b', 'c'].map((tenant) => [id, { tenant }] as const)
-  await events.createMany(batch('1'))
-  mock.resetCalls()
-  await events.createMany(batch('2'))
-  const bodies = mock.calls.map(({ arguments: [, init] }) => Buffer.from((init?.body ?? []) as Uint8Array))
-  assert.equal(
-    Buffer.concat(bodies)
-      .toString('latin1')
-      .match(/"then"/g)?.length,
-    1,
-  )
-})
+for (const [repeatsRequests, transactions] of [
+  [false, 1],
+  [true, 3],
+] as const)
+  test(`the partitions of a batch take ${transactions} transactions if repeatsRequests is ${repeatsRequests}`, async (t) => {
+    const { base, mock } = await start(t)
+    await using db = openHttpClient([base], { token: 'root' }, { ...fetchWire(), repeatsRequests })
+    const events = new Collection(db.namespace('ü/'), 'events', { partitionBy: 'tenant' })
+    const batch = (id: string) => ['a', 'b', 'c'].map((tenant) => [id, { tenant }] as const)
+    await events.createMany(batch('1'))
+    mock.resetCalls()
+    await events.createMany(batch('2'))
+    const bodies = mock.calls.map(({ arguments: [, init] }) => Buffer.from((init?.body ?? []) as Uint8Array))
+    assert.equal(
+      Buffer.concat(bodies)
+        .toString('latin1')
+        .match(/"then"/g)?.length,
+      transactions,
+    )
+  })

@@ -41,8 +41,9 @@ export class CallSender {
     return this.#send(needsKey ? withIdempotencyKey(request) : request)
   }
 
+  /** Undefined if the runtime repeats requests. Every failed write then has an unknown outcome, so none should share a group. */
   cachedShard(key: string): KeyRange | undefined {
-    return this.#batcher?.hints?.rangeOf(key)
+    return this.#transport.wire.repeatsRequests ? undefined : this.#batcher?.hints?.rangeOf(key)
   }
 
   #send(request: CallRequest): Promise<HttpResponse> {
