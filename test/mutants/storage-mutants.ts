@@ -69,7 +69,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'trust a filter that was just verified',
     area: 'corrupt tables',
-    file: 'src/storage/engines/level/read-verifier.ts',
+    file: 'src/storage/engines/level/verified-table.ts',
     before: 'if (dependency.keyHash !== undefined) tableRead.filtered.add(block)',
     after: '',
     breaks: 'a corrupt filter never hides a key',
@@ -77,7 +77,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'trust the filter of a get that found a value',
     area: 'corrupt tables',
-    file: 'src/storage/engines/level/read-verifier.ts',
+    file: 'src/storage/engines/level/verified-table.ts',
     before: 'if (isFound && isOldest) continue',
     after: 'if (isFound) continue',
     breaks: 'a corrupt filter never exposes an older version',
@@ -99,6 +99,14 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     breaks: 'a corrupt key beside a range never ends its scan unnoticed',
   },
   {
+    id: 'excuse any block beside a scan',
+    area: 'corrupt tables',
+    file: 'src/storage/engines/level/verified-table.ts',
+    before: 'return isWellFormed && isInPlace',
+    after: 'return isWellFormed || isInPlace',
+    breaks: 'a corrupt key beside a range never ends its scan unnoticed',
+  },
+  {
     id: 'trust the table after a scan',
     area: 'corrupt tables',
     file: 'src/storage/engines/level/table-set.ts',
@@ -109,7 +117,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'verify a reverse scan as a forward one',
     area: 'corrupt tables',
-    file: 'src/storage/engines/level/read-verifier.ts',
+    file: 'src/storage/engines/level/verified-table.ts',
     before: 'const isReverse = read.reverse === true',
     after: 'const isReverse = false',
     breaks: 'a corrupt key beside a range never ends its scan unnoticed',

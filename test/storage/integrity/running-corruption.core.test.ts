@@ -19,7 +19,7 @@ import {
   openDataStore,
   UNKNOWN_GROUP,
 } from '../../../src/storage/index.ts'
-import { firstPage } from '../../../src/storage/kv-reads.ts'
+import { firstPage, readAll } from '../../../src/storage/kv-reads.ts'
 import { DATA_RANGE, engineKey } from '../../../src/storage/layout.ts'
 import { RecordCounter } from '../../../src/storage/sampling/record-counter.ts'
 import { poll } from '../../../tools/dev/cluster/poll.ts'
@@ -398,11 +398,31 @@ for (const [place, key, keys, directions] of NEIGHBOURS) {
       firstPage(engine.iterate({ start: 'm', end: 'n' }, { reverse, keysOnly: false, pageBytes: 1 << 20 }), 10)
     for (const reverse of directions) assert.equal((await scan(reverse)).length, 2)
     const { file, offset, content } = blockWith(path.dirname(directory), key)
+    // A corrupt value or checksum does not concern this range.
+    flipBit(file, offset + content.length + 1)
+    for (const reverse of directions) assert.equal((await scan(reverse)).length, 2)
     // This moves the key to the other side of the range.
     flipBit(file, offset + content.indexOf(key), 6)
     for (const reverse of directions) await assert.rejects(scan(reverse), isDamaged)
   })
 }
+
+test('a scan fails if a corrupt tombstone has entered its range from a lower table of level 0', async (t) => {
+  const directory = path.join(temporaryDirectory(), 'level')
+  const options = { directory, cacheBytes: 0, writeBufferBytes: 1 << 20 }
+  const engine = await LevelKvStore.open(options, new ReadVerifier(directory, testClock))
+  t.after(() => engine.close())
+  for (const keys of [['a', 'key-3', 'key-4', 'z'], ['a', 'z'], []]) {
+    const batch = engine.batch()
+    for (const key of keys) batch.put(key, bytes('v'))
+    if (keys.length === 0) batch.delete('key-1')
+    await batch.write()
+    await engine.settle()
+  }
+  const { file, offset, content } = blockWith(path.dirname(directory), 'key-1')
+  flipBit(file, offset + content.indexOf('key-1') + 4, 1)
+  await assert.rejects(readAll(engine, { start: 'key-3', end: 'key-9' }), isDamaged)
+})
 
 test('a Raft snapshot fails if a table becomes corrupt during its export', async (t) => {
   const { store, directory } = await running(t, 'none')

@@ -28,7 +28,8 @@ import type {
 import { engineError } from '../engine-error.ts'
 import type { Coordinator } from './coordinator.ts'
 import type { Level, LevelHandle } from './level-handle.ts'
-import type { ReadCheck, ScannedRange } from './read-verifier.ts'
+import type { ReadCheck } from './read-verifier.ts'
+import type { ScannedRange } from './verified-table.ts'
 
 type NativeIterator = Iterator<Level, string, Uint8Array>
 

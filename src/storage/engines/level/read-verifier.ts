@@ -25,7 +25,7 @@
  * Verifying inputs before their compaction would lose less data, but leaves a gap between the check and the copy, and LevelDB
  * announces no compaction. Only a nearly full disk requires it (`early-checks.ts`).
  */
-import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { type Clock, isError, rangeContains } from '../../../base/index.ts'
 import { DataStoreError } from '../../data-store.ts'
 import type { EngineKey, EngineRange } from '../../kv-store.ts'
@@ -35,19 +35,18 @@ import { EarlyChecks } from './early-checks.ts'
 import { type LiveTable, nameOf } from './manifest.ts'
 import { OpenTables, type TablePart } from './open-tables.ts'
 import { rangeBetween } from './stored-keys.ts'
-import { SyncReads } from './sync-reads.ts'
-import {
-  type CheckOptions,
-  checkTable,
-  type Defect,
-  type Pace,
-  type StoredBlock,
-  URGENT_STEP_BYTES,
-} from './table-check.ts'
-import { filterHash } from './table-filter.ts'
+import { SyncReads, timeSlices } from './sync-reads.ts'
+import { type CheckOptions, checkTable, type Defect, type StoredBlock, URGENT_STEP_BYTES } from './table-check.ts'
 import { whole } from './table-findings.ts'
 import { type TableEvents, TableSet } from './table-set.ts'
-import { type Dependency, VerifiedTable } from './verified-table.ts'
+import {
+  addDependency,
+  dependencyOf,
+  type ScannedRange,
+  type TableRead,
+  tableReadOf,
+  VerifiedTable,
+} from './verified-table.ts'
 
 /** `docs/guarantees.md` states it. */
 export const TRUST_MS = 5_000
@@ -57,17 +56,11 @@ const CONCURRENT_CHECKS = { short: 32, long: 4 }
 const SYNC_BYTES_MAX = 512 * 1024
 /** On the thread pool, more blocks of a range than these are read in steps, instead of one by one. */
 const BLOCKS_PER_SHORT_READ = 4
-/** In each turn of the event loop, the checks of compactions take as long as all other work has, within these bounds. */
-const INPUT_SLICE_MS = { min: 2, max: 25 }
 const INPUT_STEP_BYTES = 256 * 1024
 /** With short keys, enough for about 100 GB of tables, or 10 GB with Snappy. Beyond that, a read may load an index again. */
 const CACHE_BYTES = 128 * 1024 * 1024
 /** A failed read stops the store, so a check waits this long for a free file descriptor. */
 const DESCRIPTOR_WAIT = { delayMs: 50, attemptsMax: 600 }
-
-export interface ScannedRange extends EngineRange {
-  readonly reverse?: boolean
-}
 
 /** What a get has returned for each key. After a failed read, the verifier trusts no earlier check. */
 type Outcome = readonly (Uint8Array | undefined)[] | 'failed'
@@ -91,19 +84,6 @@ const IGNORED: VerifierEvents = {
   truncated: () => {},
   suspect: () => {},
   corruptInput: () => new Promise(() => {}),
-}
-
-/** What one call of a `ReadCheck` depends on in one table. */
-interface TableRead {
-  readonly table: LiveTable
-  /** Undefined until it has been loaded, and if the file is gone. */
-  verified: VerifiedTable | undefined
-  /** The number of keys and ranges that the table overlaps. */
-  lookups: number
-  readonly blocks: Set<number>
-  /** The blocks that a get may have skipped because of the filter. */
-  readonly filtered: Set<number>
-  needsIndex: boolean
 }
 
 interface Compaction {
@@ -322,6 +302,12 @@ export class ReadVerifier {
         for (const block of tableRead.filtered) parts.push(...verified.filterParts(block))
         for (const part of parts) if (!isSoundNow(part)) checks.push(this.#checkPart(table, verified, part, {}))
       }
+      for (const block of tableRead.neighbours) {
+        if (isSoundNow(verified.blockPart(block))) continue
+        // Its other defects must not stop this shard, which may have no key in the table.
+        const excuses = (content: Buffer | undefined): boolean => verified.hasKeysInPlace(table, block, content)
+        checks.push(this.#checkBlock(table, verified, block, { excuses }))
+      }
       const blocks: number[] = []
       for (const block of tableRead.blocks) if (!isSoundNow(verified.blockPart(block))) blocks.push(block)
       if (blocks.length > BLOCKS_PER_SHORT_READ * tableRead.lookups)
@@ -336,9 +322,10 @@ export class ReadVerifier {
     return !this.#isClosed && !this.tables.isAbandoned && this.#verified.get(number) === verified
   }
 
-  #checkBlock(table: LiveTable, verified: VerifiedTable, block: number): Promise<void> {
+  #checkBlock(table: LiveTable, verified: VerifiedTable, block: number, options: CheckOptions = {}): Promise<void> {
     const { index } = verified
-    return this.#checkPart(table, verified, verified.blockPart(block), { index, select: () => [index.entry(block)] })
+    const select = () => [index.entry(block)]
+    return this.#checkPart(table, verified, verified.blockPart(block), { ...options, index, select })
   }
 
   /** Unless the part is sound, a check with `options` gives the verdict. By default, it covers the index and the filter. */
@@ -437,56 +424,6 @@ export class ReadVerifier {
   }
 }
 
-function dependencyOf(read: EngineKey | ScannedRange): Dependency {
-  if (typeof read !== 'string') {
-    const isReverse = read.reverse === true
-    return { start: Buffer.from(read.start), end: Buffer.from(read.end), keyHash: undefined, isReverse }
-  }
-  const end = Buffer.from(`${read}\0`)
-  const start = end.subarray(0, -1)
-  return { start, end, keyHash: filterHash(start), isReverse: false }
-}
-
 function meets(read: EngineKey | EngineRange, range: EngineRange): boolean {
   return typeof read === 'string' ? rangeContains(range, read) : range.start < read.end && read.start < range.end
-}
-
-/** Reads and writes wait for the check of a compaction. With a fixed amount per turn, that would take seconds in a busy store. */
-function timeSlices(clock: Clock): Pace {
-  let untilMs = Number.NEGATIVE_INFINITY
-  let next: Promise<void> | undefined
-  const startSlice = async (): Promise<void> => {
-    const yieldedMs = clock.nowMs()
-    await nextTurn()
-    const nowMs = clock.nowMs()
-    untilMs = nowMs + Math.min(INPUT_SLICE_MS.max, Math.max(INPUT_SLICE_MS.min, nowMs - yieldedMs))
-    next = undefined
-  }
-  return async () => {
-    if (clock.nowMs() < untilMs) return
-    next ??= startSlice()
-    await next
-  }
-}
-
-function tableReadOf(table: LiveTable): TableRead {
-  return { table, verified: undefined, lookups: 0, blocks: new Set(), filtered: new Set(), needsIndex: false }
-}
-
-/** Adds what a get or a scan depends on. The tables are ordered by level. */
-function addDependency(tables: readonly TableRead[], dependency: Dependency, isFound: boolean): void {
-  const candidates = tables.map(({ verified }) => verified?.blocksOf(dependency))
-  let count = 0
-  for (const blocks of candidates) count += blocks?.length ?? Number.POSITIVE_INFINITY
-  let left = count
-  for (const [i, tableRead] of tables.entries()) {
-    for (const block of candidates[i] ?? []) {
-      tableRead.blocks.add(block)
-      // The tables of level 0 are not in the order of their age.
-      const isOldest = --left === 0 && (count === 1 || tableRead.table.level !== 0)
-      if (isFound && isOldest) continue
-      tableRead.needsIndex = true
-      if (dependency.keyHash !== undefined) tableRead.filtered.add(block)
-    }
-  }
 }

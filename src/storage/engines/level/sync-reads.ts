@@ -4,6 +4,7 @@
  * longer than they may on average, the caller must use the pool for a while.
  */
 import { readSync } from 'node:fs'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Clock } from '../../../base/index.ts'
 
 /** The average time that a read may take. It allows for the occasional loss of the core, but not for a disk. */
@@ -14,6 +15,7 @@ export const POOL_MS_MIN = 250
 /** A slower disk is tried less often, so that it blocks the loop for a twentieth of the time. */
 const POOL_MS_PER_BLOCKED_MS = 20
 const POOL_MS_MAX = 5_000
+const SLICE_MS = { min: 2, max: 25 }
 
 export class SyncReads {
   readonly #clock: Pick<Clock, 'nowMs'>
@@ -43,5 +45,26 @@ export class SyncReads {
     this.#overrunMs = Math.min(OVERRUN_MS_MAX, Math.max(0, overrunMs))
     if (overrunMs <= OVERRUN_MS_MAX) return
     this.#usesPoolUntilMs = endMs + Math.min(POOL_MS_MAX, Math.max(POOL_MS_MIN, POOL_MS_PER_BLOCKED_MS * blockedMs))
+  }
+}
+
+/**
+ * Paces a long series of synchronous reads that requests wait for. In each turn of the event loop, it may take as long as all
+ * other work has, within `SLICE_MS`. With a fixed amount per turn, it would take seconds in a busy store.
+ */
+export function timeSlices(clock: Pick<Clock, 'nowMs'>): () => Promise<void> {
+  let untilMs = Number.NEGATIVE_INFINITY
+  let next: Promise<void> | undefined
+  const startSlice = async (): Promise<void> => {
+    const yieldedMs = clock.nowMs()
+    await nextTurn()
+    const nowMs = clock.nowMs()
+    untilMs = nowMs + Math.min(SLICE_MS.max, Math.max(SLICE_MS.min, nowMs - yieldedMs))
+    next = undefined
+  }
+  return async () => {
+    if (clock.nowMs() < untilMs) return
+    next ??= startSlice()
+    await next
   }
 }

@@ -47,6 +47,8 @@ export interface StoredBlock {
 export interface CheckOptions {
   readonly pace?: Pace
   readonly visit?: VisitBlock | undefined
+  /** Receives the content of a data block that fails its checksum, if that can be decoded. Returns true to report no defect. */
+  readonly excuses?: (block: Buffer | undefined) => boolean
   /** Chooses the data blocks to check. Defaults to all. */
   readonly select?: ((index: TableIndex) => readonly IndexEntry[]) | undefined
   /** The index from an earlier check. If given, only data blocks are read. */
@@ -179,7 +181,7 @@ class TableCheck {
   }
 
   async #checkData(all: TableIndex): Promise<readonly Defect[]> {
-    const { visit, select, stepBytes = STEP_BYTES } = this.#options
+    const { visit, select, excuses, stepBytes = STEP_BYTES } = this.#options
     const steps = stepsOf(select?.(all) ?? all.entries(), stepBytes)
     // A buffer for each step would cause a major garbage collection for every few tables. A visitor may keep its blocks.
     const stepBytesMax = steps.reduce((most, { start, end }) => Math.max(most, end - start), 0)
@@ -190,7 +192,8 @@ class TableCheck {
         const at = handle.offset - start
         const isUsable =
           isSound(bytes, at, handle) && (visit === undefined || (await visited(visit, bytes, at, handle)))
-        if (!isUsable) this.#defects.push({ kind: 'block', handle, after, upTo })
+        if (isUsable || excuses?.(await contentOf(bytes, at, handle)) === true) continue
+        this.#defects.push({ kind: 'block', handle, after, upTo })
       }
     }
     return this.#defects

@@ -132,11 +132,11 @@ export class TableSet {
   }
 
   /**
-   * Like `overlapping`, and also the tables with the next key above the span in each level, or in each table of level 0. With
-   * `isReverse`, likewise below it.
+   * Returns the tables in which an iterator seeks: all of level 0, and in the others those from the span to the next key
+   * above it. With `isReverse`, also the table with the next key below it.
    */
   around(span: Span, isReverse: boolean): LiveTable[] {
-    const found = this.inLevel(0).filter((table) => isReverse || !endsBefore(table, span.start))
+    const found = [...this.inLevel(0)]
     for (let level = 1; level < LEVELS; level++) {
       const tables = this.inLevel(level)
       const first = isReverse

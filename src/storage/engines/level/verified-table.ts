@@ -6,16 +6,39 @@
  * file's filter, which is never compressed, and on an uncompressed index. It decodes the footer and a compressed index
  * only when it opens the table.
  */
+import type { EngineKey, EngineRange } from '../../kv-store.ts'
+import { INTERNAL_BYTES, visitEntries } from './block.ts'
+import type { LiveTable } from './manifest.ts'
 import type { TablePart } from './open-tables.ts'
+import { compareKeys } from './stored-keys.ts'
 import type { StoredBlock } from './table-check.ts'
-import { filterSpansOf, mayContain } from './table-filter.ts'
+import { filterHash, filterSpansOf, mayContain } from './table-filter.ts'
 import type { TableIndex } from './table-index.ts'
 import type { Span } from './table-set.ts'
 
-export interface Dependency extends Span {
+export interface ScannedRange extends EngineRange {
+  readonly reverse?: boolean
+}
+
+interface Dependency extends Span {
   /** Set for a get, which consults the filter. */
   readonly keyHash: number | undefined
   readonly isReverse: boolean
+}
+
+/** What the keys and ranges of one read depend on in one table. */
+export interface TableRead {
+  readonly table: LiveTable
+  /** Undefined until it has been loaded, and if the file is gone. */
+  verified: VerifiedTable | undefined
+  /** The number of keys and ranges that the table overlaps. */
+  lookups: number
+  readonly blocks: Set<number>
+  /** The blocks beside the range of a scan. Only the order of their keys matters. */
+  readonly neighbours: Set<number>
+  /** The blocks that a get may have skipped because of the filter. */
+  readonly filtered: Set<number>
+  needsIndex: boolean
 }
 
 export class VerifiedTable {
@@ -73,6 +96,25 @@ export class VerifiedTable {
     return blocks
   }
 
+  /** Whether the block has no key in the span. */
+  isBeside({ firstKey, lastKey }: LiveTable, block: number, { start, end }: Span): boolean {
+    if (compareKeys(lastKey, start) < 0 || compareKeys(firstKey, end) >= 0) return true
+    return this.index.isBelow(block, start) || (block > 0 && !this.index.isBelow(block - 1, end))
+  }
+
+  /** Whether the keys of a corrupt block are still within its bounds. LevelDB itself reports one that it cannot decompress. */
+  hasKeysInPlace({ firstKey, lastKey }: LiveTable, block: number, content: Buffer | undefined): boolean {
+    if (content === undefined) return true
+    const { after = firstKey, upTo } = this.index.entry(block)
+    const highest = block === this.index.length - 1 ? lastKey : upTo
+    let isInPlace = true
+    const isWellFormed = visitEntries(content, (internal, bytes) => {
+      const key = internal.subarray(0, Math.max(0, bytes - INTERNAL_BYTES))
+      isInPlace &&= compareKeys(key, after) >= 0 && compareKeys(key, highest) <= 0
+    })
+    return isWellFormed && isInPlace
+  }
+
   blockPart(block: number): TablePart {
     const offset = this.index.offsetOf(block)
     return { offset, length: this.index.offsetOf(block + 1) - offset, expected: undefined }
@@ -88,4 +130,46 @@ export class VerifiedTable {
 
 function partOf({ offset, content }: StoredBlock, start: number, end: number): TablePart {
   return { offset: offset + start, length: end - start, expected: content.subarray(start, end) }
+}
+
+export function dependencyOf(read: EngineKey | ScannedRange): Dependency {
+  if (typeof read !== 'string') {
+    const isReverse = read.reverse === true
+    return { start: Buffer.from(read.start), end: Buffer.from(read.end), keyHash: undefined, isReverse }
+  }
+  const end = Buffer.from(`${read}\0`)
+  const start = end.subarray(0, -1)
+  return { start, end, keyHash: filterHash(start), isReverse: false }
+}
+
+export function tableReadOf(table: LiveTable): TableRead {
+  return {
+    table,
+    verified: undefined,
+    lookups: 0,
+    blocks: new Set(),
+    neighbours: new Set(),
+    filtered: new Set(),
+    needsIndex: false,
+  }
+}
+
+/** Adds what a get or a scan depends on. The tables are ordered by level. */
+export function addDependency(tables: readonly TableRead[], dependency: Dependency, isFound: boolean): void {
+  const candidates = tables.map(({ verified }) => verified?.blocksOf(dependency))
+  let count = 0
+  for (const blocks of candidates) count += blocks?.length ?? Number.POSITIVE_INFINITY
+  let left = count
+  for (const [i, tableRead] of tables.entries()) {
+    for (const block of candidates[i] ?? []) {
+      const isBeside =
+        dependency.keyHash === undefined && tableRead.verified?.isBeside(tableRead.table, block, dependency)
+      tableRead[isBeside ? 'neighbours' : 'blocks'].add(block)
+      // The tables of level 0 are not in the order of their age.
+      const isOldest = --left === 0 && (count === 1 || tableRead.table.level !== 0)
+      if (isFound && isOldest) continue
+      tableRead.needsIndex = true
+      if (dependency.keyHash !== undefined) tableRead.filtered.add(block)
+    }
+  }
 }
