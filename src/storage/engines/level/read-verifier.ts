@@ -305,7 +305,10 @@ export class ReadVerifier {
       for (const block of tableRead.neighbours) {
         if (isSoundNow(verified.blockPart(block))) continue
         // Its other defects must not stop this shard, which may have no key in the table.
-        const excuses = (content: Buffer | undefined): boolean => verified.hasKeysInPlace(table, block, content)
+        const excuses = (content: Buffer | undefined): boolean => {
+          if (this.tables.live.has(table.number)) this.#events.suspect(table)
+          return verified.hasKeysInPlace(table, block, content)
+        }
         checks.push(this.#checkBlock(table, verified, block, { excuses }))
       }
       const blocks: number[] = []

@@ -102,16 +102,20 @@ export class VerifiedTable {
     return this.index.isBelow(block, start) || (block > 0 && !this.index.isBelow(block - 1, end))
   }
 
-  /** Whether the keys of a corrupt block are still within its bounds. LevelDB itself reports one that it cannot decompress. */
+  /** Whether a corrupt block has keys that still ascend within its bounds. LevelDB itself reports one that it cannot decompress. */
   hasKeysInPlace({ firstKey, lastKey }: LiveTable, block: number, content: Buffer | undefined): boolean {
     if (content === undefined) return true
     const { after = firstKey, upTo } = this.index.entry(block)
     const highest = block === this.index.length - 1 ? lastKey : upTo
-    let isInPlace = true
+    const keys = [after]
     const isWellFormed = visitEntries(content, (internal, bytes) => {
-      const key = internal.subarray(0, Math.max(0, bytes - INTERNAL_BYTES))
-      isInPlace &&= compareKeys(key, after) >= 0 && compareKeys(key, highest) <= 0
+      keys.push(Buffer.from(internal.subarray(0, Math.max(0, bytes - INTERNAL_BYTES))))
     })
+    keys.push(highest)
+    // A key may equal a bound. Two versions of a key could be out of order, and are not excused.
+    const follows = (key: Uint8Array, i: number): boolean =>
+      compareKeys(key, keys[i] as Uint8Array) >= (i === 0 || i === keys.length - 2 ? 0 : 1)
+    const isInPlace = keys.length > 2 && keys.slice(1).every(follows)
     return isWellFormed && isInPlace
   }
 
@@ -161,6 +165,8 @@ export function addDependency(tables: readonly TableRead[], dependency: Dependen
   for (const blocks of candidates) count += blocks?.length ?? Number.POSITIVE_INFINITY
   let left = count
   for (const [i, tableRead] of tables.entries()) {
+    // An iterator searches the index even if that should lead to no block.
+    if (dependency.keyHash === undefined) tableRead.needsIndex = true
     for (const block of candidates[i] ?? []) {
       const isBeside =
         dependency.keyHash === undefined && tableRead.verified?.isBeside(tableRead.table, block, dependency)

@@ -311,3 +311,36 @@ test('the manifest reports each added or deleted table once', async () => {
   assert.equal(live.has(table.number), false)
   for (const number of [table.number, ...live.keys()]) assert.ok(changed.has(number))
 })
+
+test('a scan checks the index of a level-0 table that lies wholly below it', async (t) => {
+  const { directory, table, file } = await writeTable()
+  const verifier = new ReadVerifier(directory, { ...testClock, nowMs: () => 0 })
+  t.after(() => verifier.close())
+  await verifier.tables.refresh()
+  t.mock.method(verifier.tables, 'inLevel', (level: number) => (level === 0 ? [table] : []))
+  const scan = () => verifier.begin()([{ start: 'x', end: 'y' }])
+  await scan()
+  flipBit(file, table.bytes - 100)
+  await assert.rejects(scan(), { code: 'DAMAGED' })
+})
+
+test('a corrupt block beside a scan is reported, and fails the scan only if its keys are out of order', async (t) => {
+  const { directory, file } = await writeTable((i) => (i < 8 ? `${i}-key` : keyOf(i)), 10)
+  const suspects: number[] = []
+  const verifier = new ReadVerifier(directory, testClock, {
+    changed: () => {},
+    truncated: () => {},
+    suspect: ({ number }) => suspects.push(number),
+    corruptInput: async () => assert.fail('no compaction'),
+  })
+  t.after(() => verifier.close())
+  await verifier.tables.refresh()
+  const scan = () => verifier.begin()([{ start: '!', end: '#', reverse: true }])
+  const content = await fs.readFile(file)
+  flipBit(file, content.indexOf('vvvv'))
+  await scan()
+  assert.equal(suspects.length, 1)
+  // The key becomes 5-key, which is within the block's bounds.
+  flipBit(file, content.indexOf('1-key'), 2)
+  await assert.rejects(scan(), { code: 'DAMAGED' })
+})
