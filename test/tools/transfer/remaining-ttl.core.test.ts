@@ -8,7 +8,7 @@ import { Collection, Queue } from '../../../src/recipes/index.ts'
 import { poll } from '../../../tools/dev/cluster/poll.ts'
 import { BATCH_OPS_MAX } from '../../../tools/transfer/batches.ts'
 import { type Ran, type RunOptions, run } from '../../support/cli/run.ts'
-import { assertExit } from '../../support/cli/transfer-target.ts'
+import { assertExit, startTarget } from '../../support/cli/transfer-target.ts'
 import { ROOT } from '../../support/places.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { COPY, put, STEP_MS, startLog } from '../backup/log-fixture.ts'
@@ -176,9 +176,10 @@ test('checkpoints of release 0.7.0 resume', async (t) => {
   const read = (file: string) => JSON.parse(readFileSync(file, 'utf8'))
   const fixture = (name: string) => read(path.join(ROOT, 'test/tools/backup/fixtures/checkpoints-0.7.0', name))
   await store.put('a', '1')
-  await new Queue(store.client, 'jobs').push('job')
-  // The checkpoint has the number of keys, and 0.7.0 kept no catalog.
-  await store.client.del('flotilla/queues/jobs/')
+  // The checkpoint has the number of keys, and 0.7.0 kept no catalog. After a push, a store restores that in the background.
+  const source = await startTarget(t)
+  await new Queue(source.client, 'jobs').push('job')
+  for await (const { key, value } of source.client.scan({ prefix: 'jobs/' })) await store.client.put(key, value)
   const { backup, takenAt, keys } = await flotilla('backup')
   assertExit(await attempt('restore', ['--overwrite'], INTERRUPTED), 130)
   const progress = path.join(backup, 'manifest.json.progress')
