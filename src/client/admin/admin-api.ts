@@ -50,7 +50,7 @@ export class AdminApi implements Admin {
   }
 
   async operator(id: string, options?: RequestOptions): Promise<OperatorStatus> {
-    return await this.#get(`operators/${segment(id, 'an operator id')}`, options)
+    return await this.#get(`operators/${toPathSegment(id, 'an operator id')}`, options)
   }
 
   async split(shard: number, options: Parameters<Admin['split']>[1] = {}): Promise<OperatorStatus> {
@@ -103,7 +103,7 @@ export class AdminApi implements Admin {
   }
 
   async #changeStore(store: string, kind: string, options: ChangeOptions | undefined): Promise<OperatorStatus> {
-    return await this.start(`stores/${segment(store, 'a store id')}/${kind}`, {}, options)
+    return await this.start(`stores/${toPathSegment(store, 'a store id')}/${kind}`, {}, options)
   }
 
   async #get<Document>(path: string, options: RequestOptions = {}): Promise<Document> {
@@ -151,7 +151,7 @@ export class AdminApi implements Admin {
   }
 }
 
-function segment(text: string, what: string): string {
+function toPathSegment(text: string, what: string): string {
   if (typeof text === 'string' && text.isWellFormed() && !/^\.{0,2}$/.test(text)) return encodeURIComponent(text)
   throw invalidArgument(`${what} must be a non-empty string`)
 }
