@@ -15,7 +15,7 @@
  * 5. If the table is sound, its link is removed. Otherwise that range is fenced until the affected replicas have stopped.
  *
  * Invariant: a read rejects with DAMAGED if corruption may have changed its result, even if the block has since been
- * compacted or excised.
+ * compacted or excised. `docs/guarantees.md` lists the cases that LevelDB hides from these checks.
  *
  * LevelDB does not report when it opens a table and decodes its footer and index, so their check is repeated after `TRUST_MS`.
  *
