@@ -86,6 +86,8 @@ export class ClusterMembership {
   onChange: (beacon?: Beacon) => void = () => {}
   readonly #options: ClusterMembershipOptions
   readonly #record: ClusterRecord
+  /** The beacons that were foreign when they arrived. One can also become foreign later, through a change of this store. */
+  readonly #reported = new WeakSet<Beacon>()
   /** Undefined until the store id is claimed, and for a store without a broker. */
   #transport: Transport | undefined
   #session = 0
@@ -250,14 +252,15 @@ export class ClusterMembership {
   }
 
   #learn(beacon: Beacon): void {
-    const wasForeign = this.relationTo(beacon.incarnation) === 'foreign'
+    const previous = this.peers.of(beacon.incarnation)
     if (!this.peers.record(beacon)) return
     // A process that may still be refused leaves its directory unchanged.
     if (this.identity === '' && this.#transport !== undefined && beacon.session !== 0 && mayAdopt(this.self, beacon)) {
       this.#adopt(beacon.identity)
       this.refresh()
     }
-    if (!wasForeign && this.relationTo(beacon.incarnation) === 'foreign') {
+    if (this.relationTo(beacon.incarnation) === 'foreign') this.#reported.add(beacon)
+    if (this.#reported.has(beacon) && (previous === undefined || !this.#reported.has(previous))) {
       const data = { identity: this.identity, other: beacon.identity }
       this.#options.events.emit({ type: 'cluster_conflict', peer: beacon.store, data })
       this.refresh()

@@ -36,5 +36,8 @@ const CASES: Readonly<Record<string, Choices>> = {
 for (const [name, choices] of Object.entries(CASES))
   test(`${name} (TEST_SEED=${TEST_SEED})`, () => new LifeCycle(TEST_SEED, choices).run())
 
+test('an emptied store that hears another cluster before it has joined its own reports the conflict', () =>
+  new LifeCycle(693_051).run())
+
 for (let seed = TEST_SEED; seed < TEST_SEED + scaled(12); seed++)
   test(`a random life cycle (TEST_SEED=${seed})`, () => new LifeCycle(seed).run())
