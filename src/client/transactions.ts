@@ -89,8 +89,13 @@ export async function transact<T>(
       // A commit that the deadline interrupts would turn a definite failure into an unknown outcome.
       const reserveMs = Math.min(2 * attemptMs + RESERVE_MS_MIN, timeout / 20)
       // A pause would waste the turn, and others would wait for it too.
-      const boundMs = lost === undefined ? exponentialBackoffMs(backoffs++, Math.max(1, attemptMs), BACKOFF_MS_MAX) : 0
-      const pauseMs = Math.min(boundMs, leftMs / 4) * (0.5 + random.below(500) / 1_000)
+      const backoffMs =
+        lost === undefined ? exponentialBackoffMs(backoffs++, Math.max(1, attemptMs), BACKOFF_MS_MAX) : 0
+      const boundMs = Math.min(backoffMs, leftMs / 4)
+      const untilTurnMs = turnMs + turnGapMs(runMs) - clock.nowMs()
+      // A pause that could reach the next turn ends just then.
+      const pauseMs =
+        untilTurnMs > 0 && untilTurnMs <= boundMs ? untilTurnMs : boundMs * (0.5 + random.below(500) / 1_000)
       throwIfEnded()
       if (clock.nowMs() + pauseMs + reserveMs >= deadlineMs) throw conflictError(attempt)
       if (pauseMs > 0) await sleep(awaited, pauseMs, options.signal, closed)
@@ -106,7 +111,11 @@ export async function transact<T>(
  * turns, fewer if they are long, it gets one per second or per four runs, and backs off in between.
  */
 function isTurnDue(attempt: number, runMs: number, sinceLastMs: number): boolean {
-  return attempt <= (runMs < 100 ? 8 : 2) || sinceLastMs >= Math.max(1_000, 4 * runMs)
+  return attempt <= (runMs < 100 ? 8 : 2) || sinceLastMs >= turnGapMs(runMs)
+}
+
+function turnGapMs(runMs: number): number {
+  return Math.max(1_000, 4 * runMs)
 }
 
 /** Best effort, because an unused turn lapses. */

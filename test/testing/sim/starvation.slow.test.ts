@@ -25,6 +25,12 @@ function boundMs({ workload, victim, callers, roundTripMs, hasDeadHolder }: Pair
 for (const [name, seed, victim, workload] of [
   ['a put that follows a younger turn holds back no older one', 271_040, 'put', 'transfers'],
   ['an unused open turn behind a dead holder lapses', 884_217, 'slow transaction in several shards', 'scanners'],
+  [
+    'a turn that a leader change has dropped costs one gap',
+    693_052,
+    'slow transaction that only reads the key',
+    'writers',
+  ],
 ] as const)
   test(name, async () => {
     const pair = drawPair(seed, victim)
