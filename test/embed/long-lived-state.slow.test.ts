@@ -37,6 +37,10 @@ test('the space of a range deleted under a snapshot returns when the snapshot cl
   const files = (): string[] => [...filesIn('level'), ...filesIn('level.undo').map((segment) => `${segment}/values`)]
   const mebibytes = (): number => files().reduce((sum, name) => sum + sizeOf(name), 0) / 2 ** 20
   for (let index = 0; index < 320; index++) await db.put(`big/${index}`, randomBytes(256 * 1024))
+  // A snapshot keeps unflushed values in memory.
+  await poll('the values are flushed', 30_000, async () =>
+    /^storage_overlay_bytes \d{1,6}$/m.test(await (await fetch(`${base}/metrics`)).text()),
+  )
   const snapshot = await db.snapshot()
   assert.equal((await fetch(`${base}/kv?prefix=big/`, { method: 'DELETE' })).status, 200)
   // Long enough for a compaction of the garbage.
