@@ -77,8 +77,6 @@ export interface EngineBatch {
 export interface KvStore {
   /** Returns the values at the time of the call, in the order of `keys`. */
   getMany(keys: readonly EngineKey[]): Promise<(Uint8Array | undefined)[]>
-  /** A blocking read, for startup and tests only. Undefined if unsupported. */
-  readonly getSync: ((key: EngineKey) => Uint8Array | undefined) | undefined
   /** Iterates over a snapshot taken by this call. An iterator retains files, so long reads use `readPages`. */
   iterate(range: EngineRange, options: IterateOptions): EngineIterator
   /**

@@ -24,7 +24,6 @@ export class ChecksummedKvStore implements KvStore {
   readonly #kv: KvStore
   readonly #allowsUnchecksummed: boolean
   readonly #scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
-  readonly getSync: KvStore['getSync']
   /** Checked before each write and compaction, which could otherwise overwrite the files of the directory's next owner. */
   ownership: Ownership | undefined
 
@@ -32,8 +31,6 @@ export class ChecksummedKvStore implements KvStore {
   constructor(kv: KvStore, allowsUnchecksummed: boolean) {
     this.#kv = kv
     this.#allowsUnchecksummed = allowsUnchecksummed
-    const { getSync } = kv
-    this.getSync = getSync && ((key) => this.#open(key, getSync(key)))
   }
 
   async getMany(keys: readonly EngineKey[]): Promise<(Uint8Array | undefined)[]> {

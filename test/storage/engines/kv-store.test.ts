@@ -52,10 +52,6 @@ for (const engine of engines) {
       const values = await kv.getMany(['c', 'x', 'a', 'a'])
       assert.deepEqual(values.map(text), ['', undefined, '1', '1'])
       assert.deepEqual(await kv.getMany([]), [])
-      if (kv.getSync !== undefined) {
-        assert.equal(text(kv.getSync('b')), '2')
-        assert.equal(kv.getSync('x'), undefined)
-      }
     })
 
     test('keeps keys and values of any bytes, in byte order', async (t) => {

@@ -127,7 +127,6 @@ export class LevelKvStore implements KvStore {
   /** An empty batch for the next caller. */
   #spare: BatchHooks | undefined
   #hasFailedWrite = false
-  readonly getSync: (key: EngineKey) => Uint8Array | undefined
 
   private constructor(handle: LevelHandle, options: LevelOptions, remote?: RemoteCoordinator, verifier?: ReadVerifier) {
     const { level } = handle
@@ -151,7 +150,6 @@ export class LevelKvStore implements KvStore {
       },
       release: (batch) => this.#reuse(batch),
     }
-    this.getSync = (key) => level.getSync(key)
   }
 
   #createUndoLog(options: LevelOptions): UndoLog {

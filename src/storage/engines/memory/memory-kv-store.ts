@@ -26,8 +26,6 @@ export class MemoryKvStore implements KvStore {
     this.#crashesSeen = disk.crashes
   }
 
-  readonly getSync = (key: EngineKey): Uint8Array | undefined => this.#table().get(key)
-
   async getMany(keys: readonly EngineKey[]): Promise<(Uint8Array | undefined)[]> {
     const table = this.#table()
     return keys.map((key) => table.get(key))

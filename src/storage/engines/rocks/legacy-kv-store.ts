@@ -35,7 +35,6 @@ export async function openLegacyKvStore(factory: RocksFactory, directory: string
 
 class LegacyKvStore implements KvStore {
   readonly #database: RocksDatabase
-  readonly getSync = undefined
 
   constructor(database: RocksDatabase) {
     this.#database = database

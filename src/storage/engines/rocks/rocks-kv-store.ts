@@ -31,7 +31,6 @@ const OPTIONS = {
 type Changes = Map<EngineKey, Uint8Array | undefined>
 
 export class RocksKvStore implements KvStore {
-  readonly getSync = undefined
   readonly #database: RocksSession
   readonly #iterators = new Set<RocksIterator>()
   readonly #largeReads = new SerialQueues(2)

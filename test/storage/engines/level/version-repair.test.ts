@@ -129,14 +129,15 @@ test('rewriting a key restores its newest version, and never overrides a concurr
   const kv = await LevelKvStore.open({ directory, cacheBytes: MiB, writeBufferBytes: MiB })
   t.after(() => kv.close())
   const rewrite = (): Promise<void> => kv.rewrite(KEY, (error) => error as Error)
-  assert.equal(text(kv.getSync(KEY)), 'old')
+  const read = async () => text((await kv.getMany([KEY]))[0])
+  assert.equal(await read(), 'old')
   await rewrite()
-  assert.equal(kv.getSync(KEY), undefined)
+  assert.equal(await read(), undefined)
   for (let round = 0; round < 20; round++) {
     const batch = kv.batch()
     batch.put(KEY, bytes(String(round)))
     await Promise.all([rewrite(), batch.write(), rewrite()])
-    assert.equal(text(kv.getSync(KEY)), String(round))
+    assert.equal(await read(), String(round))
   }
 })
 

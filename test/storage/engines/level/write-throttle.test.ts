@@ -37,15 +37,15 @@ test('a LevelDB batch is written only when the level-0 backlog allows it', async
   const kv = await LevelKvStore.open({ directory: temporaryDirectory(), cacheBytes: MiB, writeBufferBytes: MiB })
   t.after(() => kv.close())
   const { getProperty } = ClassicLevel.prototype
-  const seen: (Uint8Array | undefined)[] = []
+  const seen: (string | undefined)[] = []
   t.mock.method(ClassicLevel.prototype, 'getProperty', function (this: ClassicLevel, name: string) {
     assert.equal(getProperty.call(this, name), '0')
-    return seen.push(kv.getSync('a')) < 3 ? '11' : '0'
+    return seen.push(this.getSync('a')) < 3 ? '11' : '0'
   })
   const batch = kv.batch()
   batch.put('a', Buffer.alloc(MiB))
   await batch.write()
-  assert.deepEqual([seen, kv.getSync('a')?.length], [[undefined, undefined, undefined], MiB])
+  assert.deepEqual([seen, (await kv.getMany(['a']))[0]?.length], [[undefined, undefined, undefined], MiB])
 })
 
 test('the keys that end a compaction descend, and lie between the latest expiry and the end of the data', () => {
