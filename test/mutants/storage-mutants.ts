@@ -99,6 +99,14 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     breaks: 'a corrupt key beside a range never ends its scan unnoticed',
   },
   {
+    id: 'fence only the inputs of a compaction',
+    area: 'corrupt tables',
+    file: 'src/storage/engines/level/read-verifier.ts',
+    before: '[...inputs, ...outputs].flatMap',
+    after: '[...inputs].flatMap',
+    breaks: 'a corrupt key that leaves the range of its compaction changes no key unnoticed',
+  },
+  {
     id: 'excuse any block beside a scan',
     area: 'corrupt tables',
     file: 'src/storage/engines/level/verified-table.ts',

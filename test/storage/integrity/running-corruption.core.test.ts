@@ -372,6 +372,47 @@ test('a tombstone that corruption has moved beyond its table deletes no key unno
   await assert.rejects(engine.getMany(['key-1']), isDamaged)
 })
 
+/** Writes one table per list. A key that starts with `-` is deleted. */
+async function engineWith(t: TestContext, tables: readonly (readonly string[])[]) {
+  const root = temporaryDirectory()
+  const directory = path.join(root, 'level')
+  const options = { directory, cacheBytes: 0, writeBufferBytes: 1 << 20 }
+  const engine = await LevelKvStore.open(options, new ReadVerifier(directory, testClock))
+  t.after(() => engine.close())
+  for (const keys of tables) {
+    const batch = engine.batch()
+    for (const key of keys) {
+      if (key.startsWith('-')) batch.delete(key.slice(1))
+      else batch.put(key, bytes('v'))
+    }
+    await batch.write()
+    await engine.settle()
+  }
+  const flip = (key: string, at: number, bit: number): void => {
+    const { file, offset, content } = blockWith(root, key)
+    flipBit(file, offset + content.indexOf(key) + at, bit)
+  }
+  return { engine, flip }
+}
+
+test('a tombstone that corruption has moved out of its compaction deletes no key unnoticed', async (t) => {
+  const { engine, flip } = await engineWith(t, [['a', 'key-3', 'z'], ['a', 'key-2'], ['-key-1']])
+  flip('key-1', 4, 1)
+  // The first call empties level 1, so that the tombstone is the only input of the second.
+  await engine.compact({ start: 'a', end: 'b' })
+  await engine.compact({ start: 'key-1', end: 'key-2' })
+  await assert.rejects(engine.getMany(['key-3']), isDamaged)
+})
+
+test('a scan fails if a corrupt key beside it is copied by a compaction meanwhile', async (t) => {
+  const { engine, flip } = await engineWith(t, [['m1-key', 'm2'], ['~1', '~2'], ['}', '~1'], ['-}1-key']])
+  // The tombstone now hides m1-key.
+  flip('}1-key', 0, 4)
+  const scan = engine.iterate({ start: 'm', end: 'n' }, { reverse: false, keysOnly: false, pageBytes: 1 << 20 })
+  await engine.compact({ start: '}', end: '}~' })
+  await assert.rejects(firstPage(scan, 10), isDamaged)
+})
+
 const LARGE = 'v'.repeat(40_000)
 /** A key beside the range from `m` to `n`, and the keys of its table. A key that ends with `!` fills its block. */
 const NEIGHBOURS = [
@@ -408,19 +449,8 @@ for (const [place, key, keys, directions] of NEIGHBOURS) {
 }
 
 test('a scan fails if a corrupt tombstone has entered its range from a lower table of level 0', async (t) => {
-  const directory = path.join(temporaryDirectory(), 'level')
-  const options = { directory, cacheBytes: 0, writeBufferBytes: 1 << 20 }
-  const engine = await LevelKvStore.open(options, new ReadVerifier(directory, testClock))
-  t.after(() => engine.close())
-  for (const keys of [['a', 'key-3', 'key-4', 'z'], ['a', 'z'], []]) {
-    const batch = engine.batch()
-    for (const key of keys) batch.put(key, bytes('v'))
-    if (keys.length === 0) batch.delete('key-1')
-    await batch.write()
-    await engine.settle()
-  }
-  const { file, offset, content } = blockWith(path.dirname(directory), 'key-1')
-  flipBit(file, offset + content.indexOf('key-1') + 4, 1)
+  const { engine, flip } = await engineWith(t, [['a', 'key-3', 'key-4', 'z'], ['a', 'z'], ['-key-1']])
+  flip('key-1', 4, 1)
   await assert.rejects(readAll(engine, { start: 'key-3', end: 'key-9' }), isDamaged)
 })
 

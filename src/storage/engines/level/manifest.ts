@@ -42,6 +42,7 @@ export class Manifest {
   #path: string
   readonly #tables = new Map<number, LiveTable>()
   #changed = new Set<number>()
+  readonly #outputs: LiveTable[] = []
   readonly #splitKeys: EngineKey[] = []
   #takenSplitKeys = 0
   /** The offset read so far. */
@@ -134,6 +135,11 @@ export class Manifest {
     return changed
   }
 
+  /** Returns the tables that compactions have written since the previous call. */
+  takeOutputs(): LiveTable[] {
+    return this.#outputs.splice(0)
+  }
+
   get hasSplitKeys(): boolean {
     return this.#splitKeys.length > 0
   }
@@ -192,6 +198,7 @@ export class Manifest {
     // Add after deleting: a table that changes level is deleted and added in one edit.
     if (added.some(({ level = 0 }) => level >= LEVELS)) return false
     for (const table of added) {
+      if (isCompaction && !this.#changed.has(table.number)) this.#outputs.push(table)
       this.#tables.set(table.number, table)
       this.#changed.add(table.number)
     }

@@ -87,7 +87,7 @@ const IGNORED: VerifierEvents = {
 }
 
 interface Compaction {
-  /** The keys of all its inputs. */
+  /** The keys of all its inputs and outputs. */
   readonly range: EngineRange
   /** Never rejects. */
   readonly checked: Promise<unknown>
@@ -124,7 +124,7 @@ export class ReadVerifier {
     this.#inputOptions = { pace: timeSlices(clock), syncReads: new SyncReads(clock), stepBytes: INPUT_STEP_BYTES }
     this.tables = new TableSet(directory, {
       truncated: events.truncated,
-      compacted: (tables) => this.#checkInputs(tables),
+      compacted: (inputs, outputs) => this.#checkInputs(inputs, outputs),
       changed: (numbers, manifest) => {
         if (numbers.size > 0) this.#early.onTablesChanged()
         events.changed(numbers, manifest)
@@ -390,8 +390,9 @@ export class ReadVerifier {
     }
   }
 
-  #checkInputs(inputs: readonly LiveTable[]): void {
-    const keys = inputs.flatMap(({ firstKey, lastKey }) => [firstKey, lastKey]).sort(Buffer.compare)
+  #checkInputs(inputs: readonly LiveTable[], outputs: readonly LiveTable[]): void {
+    // The outputs exceed the inputs only if a corrupt key has left their range.
+    const keys = [...inputs, ...outputs].flatMap(({ firstKey, lastKey }) => [firstKey, lastKey]).sort(Buffer.compare)
     const range = rangeBetween(keys[0], keys.at(-1) as Uint8Array)
     const checks = inputs.map(async (table) => {
       this.forget(table)

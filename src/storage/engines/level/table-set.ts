@@ -19,8 +19,8 @@ export interface Span {
 export interface TableEvents {
   /** These tables have been added, moved or deleted. */
   changed(numbers: ReadonlySet<number>, manifest: Manifest): void
-  /** One or several compactions have replaced these tables. */
-  compacted(tables: readonly LiveTable[]): void
+  /** One or several compactions have replaced `inputs` with `outputs`. */
+  compacted(inputs: readonly LiveTable[], outputs: readonly LiveTable[]): void
   /** The file has been truncated, and padded to its length again. */
   truncated(table: LiveTable): void
 }
@@ -190,7 +190,8 @@ export class TableSet {
       level.splice(partitionPoint(level, table.firstKey, startsBefore), 0, table)
       this.#live.set(number, table)
     }
-    if (compacted.length > 0) this.#events.compacted(compacted)
+    const outputs = manifest.takeOutputs()
+    if (compacted.length > 0) this.#events.compacted(compacted, outputs)
     // After the event, because the inputs hold their space until they have been checked.
     await this.links.add(added)
     this.#events.changed(changed, manifest)
