@@ -115,6 +115,14 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     breaks: 'a corrupt key beside a range never ends its scan unnoticed',
   },
   {
+    id: 'excuse the restart offsets beside a scan',
+    area: 'corrupt tables',
+    file: 'src/storage/engines/level/verified-table.ts',
+    before: ' && hasValidRestarts(content)',
+    after: '',
+    breaks: 'a corrupt key beside a range never ends its scan unnoticed',
+  },
+  {
     id: 'trust the table after a scan',
     area: 'corrupt tables',
     file: 'src/storage/engines/level/table-set.ts',

@@ -392,7 +392,7 @@ async function engineWith(t: TestContext, tables: readonly (readonly string[])[]
     const { file, offset, content } = blockWith(root, key)
     flipBit(file, offset + content.indexOf(key) + at, bit)
   }
-  return { engine, flip }
+  return { engine, root, flip }
 }
 
 test('a tombstone that corruption has moved out of its compaction deletes no key unnoticed', async (t) => {
@@ -447,6 +447,21 @@ for (const [place, key, keys, directions] of NEIGHBOURS) {
     for (const reverse of directions) await assert.rejects(scan(reverse), isDamaged)
   })
 }
+
+test('a scan fails if a restart offset of the next block is corrupt', async (t) => {
+  const keys = Array.from({ length: 40 }, (_, i) => `x${10 + i}`)
+  const { engine, root } = await engineWith(t, [
+    ['a', 'm1', 'z'],
+    ['x-marked', ...keys],
+  ])
+  const { file, offset, content } = blockWith(root, 'x-marked')
+  const scan = () => readAll(engine, { start: 'm', end: 'n' })
+  flipBit(file, offset + content.length + 1)
+  assert.equal((await scan()).length, 1)
+  // The last of three offsets, which this scan does not use.
+  flipBit(file, offset + content.length - 8)
+  await assert.rejects(scan(), isDamaged)
+})
 
 test('a scan fails if a corrupt tombstone has entered its range from a lower table of level 0', async (t) => {
   const { engine, flip } = await engineWith(t, [['a', 'key-3', 'key-4', 'z'], ['a', 'z'], ['-key-1']])

@@ -145,3 +145,17 @@ export function visitEntries(block: Buffer, visit: VisitEntry): boolean {
   }
   return true
 }
+
+/** Whether the restart offsets of a well-formed block ascend from 0, and each leads to an entry with a whole key. */
+export function hasValidRestarts(block: Buffer): boolean {
+  const starts = [0]
+  visitEntries(block, (_key, _keyBytes, value) => starts.push(value.byteOffset + value.length - block.byteOffset))
+  const end = starts.pop() as number
+  let previous = -1
+  for (let at = end; at < block.length - 4; at += 4) {
+    const entry = starts.indexOf(block.readUInt32LE(at), previous + 1)
+    if (entry < 0 || (at === end && entry > 0) || block[starts[entry] as number] !== 0) return false
+    previous = entry
+  }
+  return true
+}

@@ -7,7 +7,7 @@
  * only when it opens the table.
  */
 import type { EngineKey, EngineRange } from '../../kv-store.ts'
-import { INTERNAL_BYTES, visitEntries } from './block.ts'
+import { hasValidRestarts, INTERNAL_BYTES, visitEntries } from './block.ts'
 import type { LiveTable } from './manifest.ts'
 import type { TablePart } from './open-tables.ts'
 import { compareKeys } from './stored-keys.ts'
@@ -116,7 +116,7 @@ export class VerifiedTable {
     const follows = (key: Uint8Array, i: number): boolean =>
       compareKeys(key, keys[i] as Uint8Array) >= (i === 0 || i === keys.length - 2 ? 0 : 1)
     const isInPlace = keys.length > 2 && keys.slice(1).every(follows)
-    return isWellFormed && isInPlace
+    return isWellFormed && isInPlace && hasValidRestarts(content)
   }
 
   blockPart(block: number): TablePart {
