@@ -4,39 +4,34 @@ import type { KvCommand } from './types.ts'
 
 /** Decodes a command's keys. A range delete is represented by its start key, and a malformed command has no keys. */
 export function commandKeys(bytes: Uint8Array): readonly Key[] {
-  const command = unwrapped(bytes)
+  const { command } = unwrapped(bytes)
   return command === undefined ? [] : itemsOf(command).map(({ key }) => key)
 }
 
 export interface Footprint {
   /** The keys of `commandKeys`, with the values of single puts. */
   readonly items: readonly { readonly key: Key; readonly value?: Uint8Array | undefined }[]
-  /** Set for an atomic multi-key command. A split inside the span would turn it into a cross-shard transaction. */
-  readonly span?: { readonly first: Key; readonly last: Key } | undefined
+  /** The keys that it checks or writes atomically, in order. A split between them would make it a cross-shard transaction. */
+  readonly together?: readonly Key[]
+  readonly idempotencyKey?: string | undefined
 }
 
 /** Describes a command for load sampling. It decodes the command, so call it only for sampled commands. */
 export function commandFootprint(bytes: Uint8Array): Footprint {
-  const command = unwrapped(bytes)
-  return command === undefined ? { items: [] } : { items: itemsOf(command), span: spanOf(command) }
+  const { command, idempotencyKey } = unwrapped(bytes)
+  if (command === undefined) return { items: [] }
+  return { items: itemsOf(command), together: keysTogether(command).sort(), idempotencyKey }
 }
 
-function unwrapped(bytes: Uint8Array): KvCommand | undefined {
+function unwrapped(bytes: Uint8Array): { readonly command?: KvCommand; readonly idempotencyKey?: string } {
   const command = decodeKvCommand(bytes)
-  if (command.kind === 'malformed') return undefined
-  return command.kind === 'once' ? command.command : command
+  if (command.kind === 'malformed') return {}
+  return command.kind === 'once' ? { command: command.command, idempotencyKey: command.once.key } : { command }
 }
 
 function itemsOf(command: KvCommand): Footprint['items'] {
   if (command.kind === 'ingest') return command.block.keys.map((key) => ({ key }))
   return command.kind === 'delete-range' ? [{ key: command.start }] : operationsOf(command)
-}
-
-function spanOf(command: KvCommand): Footprint['span'] {
-  const keys = keysTogether(command).sort()
-  const [first] = keys
-  const last = keys.at(-1)
-  return first === undefined || last === undefined || first === last ? undefined : { first, last }
 }
 
 function keysTogether(command: KvCommand): Key[] {

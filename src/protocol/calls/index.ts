@@ -72,6 +72,19 @@ export function isSingleUseKey(idempotencyKey: string | undefined): idempotencyK
   return idempotencyKey?.startsWith(SINGLE_USE_PREFIX) === true
 }
 
+/**
+ * Starts the idempotency key of a transaction that only combines independent ones, so that a split may divide it. The keys
+ * of one member agree up to this many slashes.
+ */
+export function groupPrefix(slashes: number): string {
+  return `!group/${slashes}/`
+}
+
+/** Returns the number that `groupPrefix` was given, or 0 for any other key. */
+export function groupSlashesOf(idempotencyKey = ''): number {
+  return Number(/^!group\/(\d{1,4})\//.exec(idempotencyKey)?.[1] ?? 0)
+}
+
 /** The value of the response header `Flotilla-Request`: the method and the first path segment, which holds no key. */
 export function requestLabel(method: string, path: string): string {
   return `${method} ${/^\/[\w.-]{0,32}/.exec(path)?.[0] ?? '/'}`

@@ -16,12 +16,14 @@
  *   theirs in that order.
  * - Members have the same signal, so a gateway, which gives each request its own, never groups those of different tokens.
  * - A member is sent again only if its group certainly had no effect.
+ * - A group's idempotency key tells the leader where its members part. Otherwise no split for load could divide the shard.
  * - The client's knowledge of the shards affects only speed. With outdated bounds, a group commits in two phases.
  *
  * Grouping adjacent partitions without knowing the shards would lock the counters of their totals, for which all writers compete.
  */
 import { bytesToLatin1, Cancellation, LIMITS, present, sleep } from '../../base/index.ts'
 import { type BatchOperation, type RequestOptions, type TxnCondition, toKey } from '../../client/index.ts'
+import { groupPrefix } from '../../protocol/calls/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
 import { isTooLarge } from './batches.ts'
 import type { Catalog, Stored, Version } from './definition.ts'
@@ -192,7 +194,8 @@ class CommitGroup implements Group<Commit, boolean> {
   async send(request: () => RequestOptions): Promise<boolean[] | undefined> {
     if (!this.#commits.every(({ catalog, version }) => catalog.isInClusterOf(version))) return undefined
     const first = present(this.#commits[0], 'a member')
-    const idempotencyKey = first.catalog.randomName() + first.catalog.randomName()
+    const { catalog } = first
+    const idempotencyKey = groupPrefix(pathOf(catalog).split('/').length) + catalog.randomName() + catalog.randomName()
     const commit = {
       ...first,
       // `Catalog.commit` adds the condition on the definition of the first member.
@@ -230,6 +233,11 @@ class ReadGroup implements Group<Read, (Stored | undefined)[]> {
     })
     return this.#reads.map(({ keys }) => records.splice(0, keys.length))
   }
+}
+
+/** The absolute prefix of a partition, without its final slash. */
+function pathOf({ scope, layout }: Catalog): string {
+  return bytesToLatin1(scope.namespace) + toKey(layout.path)
 }
 
 function halved({ timeout = LIMITS.requestTimeoutMsDefault, ...options }: RequestOptions): RequestOptions {
@@ -276,9 +284,9 @@ class LaneNames {
   #signals = 0
 
   /** Undefined if the request can join no group. The timeouts in a lane differ by less than a fifth, as a group has the shortest. */
-  of({ scope, layout }: Catalog, { signal, traceparent = '', timeout = 1 }: RequestOptions): string | undefined {
-    const path = bytesToLatin1(scope.namespace) + toKey(layout.path)
-    const shard = scope.cachedShard(`${path}/`)
+  of(catalog: Catalog, { signal, traceparent = '', timeout = 1 }: RequestOptions): string | undefined {
+    const path = pathOf(catalog)
+    const shard = catalog.scope.cachedShard(`${path}/`)
     // A partition in several shards commits in two phases.
     if (shard === undefined || (shard.end !== undefined && shard.end < `${path}0`)) return undefined
     if (signal instanceof Object && !this.#signalIds.has(signal)) this.#signalIds.set(signal, this.#signals++)

@@ -1,8 +1,9 @@
 import type { Key } from '../../../shard-map/index.ts'
 import type { Random } from '../../base/index.ts'
 import { commandFootprint, type Footprint, type KvRecord, type KvResult } from '../../machine/index.ts'
+import { groupSlashesOf } from '../../protocol/calls/index.ts'
 import type { Load } from '../../protocol/index.ts'
-import { KeySampler, type SampleKind } from './key-sampler.ts'
+import { KeySampler, type SampleKind, type SampleSpan } from './key-sampler.ts'
 import { PagingReaders, type Scan } from './paging-readers.ts'
 
 /**
@@ -124,7 +125,8 @@ export class LoadMeter {
   }
 
   /** Systematic sampling, weighted by size. It keeps the order of the keys, which reveals sequential access. */
-  #sample(count: number, kind: SampleKind, { items, span }: Footprint): void {
+  #sample(count: number, kind: SampleKind, { items, together = [], idempotencyKey }: Footprint): void {
+    const slashes = groupSlashesOf(idempotencyKey)
     let total = 0
     for (const { value } of items) total += operationsOf(1, value?.length ?? 0)
     // Positions are scaled by `count`, so that they are integers.
@@ -132,7 +134,7 @@ export class LoadMeter {
     let position = 0
     for (const { key, value } of items) {
       position += count * operationsOf(1, value?.length ?? 0)
-      for (; next < position; next += total) this.#sampler?.take(key, kind, span)
+      for (; next < position; next += total) this.#sampler?.take(key, kind, spanOf(key, together, slashes))
     }
   }
 
@@ -230,6 +232,14 @@ function operationsOfWrite(command: Uint8Array, result: KvResult): number {
     return operationsOf(1, bytes)
   for (const each of result.results) if (each.kind === 'get' && each.found) bytes += each.value.length
   return operationsOf(result.results.length, bytes)
+}
+
+/** The span of the keys that agree with `key` up to this many slashes. */
+function spanOf(key: Key, together: readonly Key[], slashes: number): SampleSpan | undefined {
+  const prefix = slashes === 0 ? '' : `${key.split('/', slashes).join('/')}/`
+  const first = together.find((each) => each.startsWith(prefix))
+  const last = together.findLast((each) => each.startsWith(prefix))
+  return first === undefined || last === undefined || first === last ? undefined : { first, last }
 }
 
 function footprintOfRead(keys: readonly Key[], records?: readonly (KvRecord | undefined)[]): Footprint {

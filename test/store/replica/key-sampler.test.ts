@@ -3,7 +3,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { middleOfLoad, PLAN_SETTINGS_DEFAULT, type Shard } from '../../../shard-map/index.ts'
 import { SeededRandom } from '../../../src/base/index.ts'
-import { encodeKvCommand, type KvResult } from '../../../src/machine/index.ts'
+import { encodeKvCommand, type KvIdempotentWrite, type KvResult } from '../../../src/machine/index.ts'
+import { groupPrefix } from '../../../src/protocol/calls/index.ts'
 import { KeySampler } from '../../../src/store/replica/key-sampler.ts'
 import { LoadMeter, SamplingThreshold } from '../../../src/store/replica/load-meter.ts'
 
@@ -137,6 +138,25 @@ test('split keys avoid creating cross-shard transactions', () => {
   assert.ok(neighbours.ok && neighbours.leftShare > 0.4 && neighbours.leftShare < 0.6, JSON.stringify(neighbours))
 })
 
+test('a split may divide a group of transactions, but none of its members', () => {
+  const keys = ['a', 'b', 'c', 'd'].flatMap((tenant) => [`p/${tenant}/id/1`, `p/${tenant}/index`])
+  const samplerOf = (key: string): KeySampler => {
+    const meter = new LoadMeter(new SeededRandom(1))
+    const once = { key, fingerprint: 1, askedMs: 1, positions: [] }
+    const command = encodeKvCommand({ kind: 'once', rangeEpoch: 1, once, proposedMs: 1, command: transactionOf(keys) })
+    for (let second = 0; second < 20; second++) {
+      for (let i = 0; i < 50; i++) meter.wrote(command, applied(keys.length))
+      meter.roll(1_000)
+    }
+    return meter.sampler ?? assert.fail()
+  }
+  const grouped = samplerOf(`${groupPrefix(2)}x`)
+  const middle = middleOfLoad(SHARD, grouped.stableParts(), PLAN_SETTINGS_DEFAULT)
+  assert.equal(middle.ok && middle.key, 'p/c')
+  assert.deepEqual(grouped.alternativesTo('p/b/index'), ['p/b', 'p/c'])
+  assert.equal(middleOfLoad(SHARD, samplerOf('x').stableParts(), PLAN_SETTINGS_DEFAULT).ok, false)
+})
+
 /** Samples the writes of tenants with these weights. Each spans its tenant's definition and one record. */
 function tenants(
   seed: number,
@@ -202,14 +222,15 @@ const put = (key: string): Uint8Array =>
     operations: [{ kind: 'put', key, value: new Uint8Array(1), condition: { kind: 'none' } }],
   })
 
-const transaction = (keys: readonly string[]): Uint8Array =>
-  encodeKvCommand({
-    kind: 'transaction',
-    rangeEpoch: 1,
-    checks: keys.map((key) => ({ key, revision: 1 })),
-    ranges: [],
-    operations: keys.map((key) => ({ kind: 'put', key, value: new Uint8Array(1), condition: { kind: 'none' } })),
-  })
+const transaction = (keys: readonly string[]): Uint8Array => encodeKvCommand(transactionOf(keys))
+
+const transactionOf = (keys: readonly string[]): KvIdempotentWrite => ({
+  kind: 'transaction',
+  rangeEpoch: 1,
+  checks: keys.map((key) => ({ key, revision: 1 })),
+  ranges: [],
+  operations: keys.map((key) => ({ kind: 'put', key, value: new Uint8Array(1), condition: { kind: 'none' } })),
+})
 
 /** A meter after `seconds` of `reads` and `writes` a second. */
 function busy(meter: LoadMeter, random: SeededRandom, seconds: number, reads: number, writes: number): void {
