@@ -93,9 +93,9 @@ export async function transact<T>(
         lost === undefined ? exponentialBackoffMs(backoffs++, Math.max(1, attemptMs), BACKOFF_MS_MAX) : 0
       const boundMs = Math.min(backoffMs, leftMs / 4)
       const untilTurnMs = turnMs + turnGapMs(runMs) - clock.nowMs()
-      // A pause that could reach the next turn ends just then.
-      const pauseMs =
-        untilTurnMs > 0 && untilTurnMs <= boundMs ? untilTurnMs : boundMs * (0.5 + random.below(500) / 1_000)
+      // A pause must not pass the next turn, which may have become due during this attempt.
+      const isTurnNear = untilTurnMs > -attemptMs && untilTurnMs <= boundMs
+      const pauseMs = isTurnNear ? Math.max(0, untilTurnMs) : boundMs * (0.5 + random.below(500) / 1_000)
       throwIfEnded()
       if (clock.nowMs() + pauseMs + reserveMs >= deadlineMs) throw conflictError(attempt)
       if (pauseMs > 0) await sleep(awaited, pauseMs, options.signal, closed)

@@ -59,6 +59,26 @@ virtual('endless conflicts end just before the timeout, with pauses and a known 
   }
 })
 
+virtual('a slow call that keeps losing asks for each further turn as soon as it is due', async () => {
+  const turnsMs: number[] = []
+  const client = {
+    async txn(_request: unknown, _options: unknown, turn: { runMs: number }) {
+      if (turn.runMs > 0) turnsMs.push(performance.now())
+      await sleep(50)
+      return { succeeded: false }
+    },
+  } as unknown as Client
+  const run = async (tx: Tx): Promise<void> => sleep(150).then(() => tx.put('a', '1'))
+  for (let seed = 1; seed <= 40; seed++) {
+    turnsMs.length = 0
+    const world = { ...newClientWorld(), random: new SeededRandom(seed) }
+    await assert.rejects(transact(client, world, run, {}), CONFLICT)
+    // A second after the last turn's commit, the attempt under way ends, and the next one asks.
+    const gapsMs = turnsMs.slice(2).map((atMs, i) => atMs - (turnsMs[i + 1] ?? 0))
+    assert.ok(gapsMs.length > 5 && gapsMs.every((gapMs) => gapMs >= 1_000 && gapMs <= 1_270), gapsMs.join())
+  }
+})
+
 virtual('an abort ends the retries', async () => {
   const controller = new AbortController()
   const { state, transact } = scripted((commit) => {
