@@ -4,7 +4,7 @@ import type { KvCommand } from './types.ts'
 
 /** Decodes a command's keys. A range delete is represented by its start key, and a malformed command has no keys. */
 export function commandKeys(bytes: Uint8Array): readonly Key[] {
-  const { command } = unwrapped(bytes)
+  const { command } = decodeWithoutEnvelope(bytes)
   return command === undefined ? [] : itemsOf(command).map(({ key }) => key)
 }
 
@@ -18,12 +18,12 @@ export interface Footprint {
 
 /** Describes a command for load sampling. It decodes the command, so call it only for sampled commands. */
 export function commandFootprint(bytes: Uint8Array): Footprint {
-  const { command, idempotencyKey } = unwrapped(bytes)
+  const { command, idempotencyKey } = decodeWithoutEnvelope(bytes)
   if (command === undefined) return { items: [] }
   return { items: itemsOf(command), together: keysTogether(command).sort(), idempotencyKey }
 }
 
-function unwrapped(bytes: Uint8Array): { readonly command?: KvCommand; readonly idempotencyKey?: string } {
+function decodeWithoutEnvelope(bytes: Uint8Array): { readonly command?: KvCommand; readonly idempotencyKey?: string } {
   const command = decodeKvCommand(bytes)
   if (command.kind === 'malformed') return {}
   return command.kind === 'once' ? { command: command.command, idempotencyKey: command.once.key } : { command }
