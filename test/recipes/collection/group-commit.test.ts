@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { LIMITS, SeededRandom, sleep } from '../../../src/base/index.ts'
 import { invalid, type RequestOptions } from '../../../src/client/index.ts'
 import { encodeKvCommand } from '../../../src/machine/index.ts'
+import { groupSlashesOf } from '../../../src/protocol/calls/index.ts'
 import { FlotillaError } from '../../../src/protocol/index.ts'
 import type { Commit } from '../../../src/recipes/collection/group-commit.ts'
 import { Master } from '../../../src/recipes/collection/partitions.ts'
@@ -119,6 +120,19 @@ collectionTest('a group depends on the copy of each of its partitions', async ({
     kept.map(([, value]) => value),
   )
 })
+
+test('the idempotency key of a group declares the prefixes of its partitions, so that a split can part them', () =>
+  TestCluster.with({ stores: 1 }, async ({ router }) => {
+    let prefixes = new Set<string>()
+    const txn: Router['txn'] = (request, options) => {
+      const slashes = groupSlashesOf(options?.idempotencyKey)
+      prefixes = new Set(request.whenTrue.map(({ key }) => `${key.split('/', slashes).join('/')}/`))
+      return router.txn(request, options)
+    }
+    const events = partitionedOf(intercepted(router, { txn }).db.namespace('app/eu/'))
+    for (const round of ['a', 'b']) await events.createMany(batch(round))
+    assert.deepEqual(prefixes, new Set(TENANTS.map((tenant) => `app/eu/${events.partition(tenant).prefix}`)))
+  }))
 
 test('a group is repeated after a lost reply, has an unknown outcome after two, and counts once', () =>
   TestCluster.with({ stores: 1 }, async ({ router }) => {
